@@ -63,7 +63,8 @@ struct capstan_origin {
     bool is_archive; /* Capstan put it there; else it was imported */
 };
 
-/** Return the state as this open file last saw it. Asks no server. */
+/** Return the state as this open file last saw it; WRITABLE under a soft seal.
+ *  Asks no server. */
 enum capstan_state capstan_file_state(const struct capstan_file *file);
 
 /** The state of the entry that capstan_dir_read() returned last. WRITABLE also
@@ -93,6 +94,7 @@ void capstan_session_set_stop(struct capstan_session *session,
 
 struct capstan_tier_stat {
     enum capstan_state state;
+    bool is_soft;        /* its seal is: see capstan_offer() */
     uint64_t size;       /* SEALED, ABSENT */
     int64_t fetched_ns;  /* the end of the last fetch; 0: none */
     int64_t used_ns;     /* the last fetch or read; no origin: or ctime */
@@ -134,7 +136,8 @@ struct capstan_tier_entry {
 typedef int capstan_tier_list_fn(void *ctx,
                                  const struct capstan_tier_entry *entry);
 
-/** List the files of the session's user that have an origin, in no order.
+/** List the files of the session's user that have an origin, in no order. A removed
+ *  one that may still be open counts if its seal is soft.
  *  @param repository  only those of this one; NULL: all.
  *  @return 0, or the first other value of `each`. */
 int capstan_tier_list(struct capstan_session *session, const char *repository,
@@ -153,6 +156,8 @@ int capstan_seal(struct capstan_session *session, uint64_t ino);
  *  rights to read the file and to write its directory.
  *  @return 0 (also: it was not sealed), or as open, read, write and rename. */
 int capstan_unseal(struct capstan_session *session, const char *path);
+
+#define CAPSTAN_IMPORT_SOFT 0x10000u /* in `mode`: as after capstan_offer() */
 
 struct capstan_import {
     uint32_t mode; /* as capstan_layout's */
@@ -177,6 +182,23 @@ int capstan_import_at(struct capstan_session *session, uint64_t dir,
  */
 int capstan_origin_set(struct capstan_session *session, uint64_t ino,
                        const struct capstan_origin *origin);
+
+/**
+ * Offer a file for eviction, and leave it writable: give it an origin and a *soft*
+ * seal. Its owner's next write or truncation ends the seal and drops the origin. That
+ * waits for absent bytes, unless it empties the file. capstan_origin_set() moves the
+ * origin of such a file, also of an absent one, and capstan_seal() makes the seal final.
+ *
+ * @param stat  the file when it had the origin's bytes.
+ * @return 0, -ESTALE (it has changed since), -EPERM (its seal is final).
+ */
+int capstan_offer(struct capstan_session *session,
+                  const struct capstan_stat *stat,
+                  const struct capstan_origin *origin);
+
+/** Tell all targets that files will soon be offered. For some seconds, a full target
+ *  then lets writers wait, also beyond their timeouts. */
+int capstan_promise_room(struct capstan_session *session);
 
 /**
  * Pin or unpin a file; a pinned file is not released. Only its owner may. This

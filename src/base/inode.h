@@ -51,13 +51,21 @@ struct layout {
 };
 
 /* A file goes from writable to sealing to sealed, and then between sealed and
- * absent. On disk and on the wire too. */
+ * absent. Only a soft seal has a way back. On disk and on the wire too. */
 enum inode_state {
     INODE_WRITABLE,
     INODE_SEALING, /* some columns may refuse writes already */
     INODE_SEALED,
     INODE_ABSENT, /* sealed; its bytes are only at its origin, or in slices */
 };
+
+/* A soft seal lets a file's bytes be evicted, and lasts only until a client changes
+ * them (client/io/thaw.h). The turn of the last seal or thaw lies above these bits. */
+enum inode_softness {
+    INODE_SOFT = 1 << 8,
+    INODE_THAWING = 1 << 9, /* it is "sealing", on its way back */
+};
+#define INODE_TURN_SHIFT 32
 
 struct inode {
     uint64_t ino;
@@ -66,7 +74,7 @@ struct inode {
     uint32_t uid;
     uint32_t gid;
     uint32_t nlink;   /* names; of a directory 2, without its children */
-    uint64_t parent;  /* of a directory */
+    uint64_t parent;  /* of a directory; a file has enum inode_softness here */
     uint64_t special; /* device number; length of a symbolic link's text; of a
                          file or directory: may have extended attributes. It
                          also tells of ACLs: base/acl.h */
@@ -84,6 +92,17 @@ struct inode {
 static inline bool inode_is_sealed(const struct inode *inode)
 {
     return inode->state >= INODE_SEALED;
+}
+
+static inline bool inode_is_soft(const struct inode *inode)
+{
+    return inode->state != INODE_WRITABLE && (inode->parent & INODE_SOFT) != 0;
+}
+
+/** True if the file's bytes never change again, so that they may be cached. */
+static inline bool inode_is_frozen(const struct inode *inode)
+{
+    return inode_is_sealed(inode) && !inode_is_soft(inode);
 }
 
 /** True if the file's bytes lie in slices (base/ec.h), not in its columns. */

@@ -242,7 +242,8 @@ static int insert_new(struct names *names, const struct name *name,
 
     names->new_ino = rc == 0 ? inode->ino : 0;
     inode->nlink = inode->type == INODE_DIR ? 2 : 1;
-    inode->parent = inode->type == INODE_DIR ? name->parent : 0;
+    if (!inode_is_soft(inode))
+        inode->parent = inode->type == INODE_DIR ? name->parent : 0;
     if (rc == 0)
         rc = names_inode_write(names, inode);
     if (rc == 0)

@@ -181,7 +181,8 @@ int names_symlink_put(struct names *names, uint64_t ino, const void *text,
 int names_symlink_get(struct names *names, uint64_t ino, char *text,
                       size_t room, size_t *len_out);
 
-/** The origin of a sealed file. @return put: 0; get: 0, -ENOENT. */
+/** The origin of a sealed file. @return put, drop: 0; get: 0, -ENOENT. */
+int names_origin_drop(struct names *names, uint64_t ino);
 int names_origin_put(struct names *names, uint64_t ino,
                      const struct origin *origin);
 int names_origin_get(struct names *names, uint64_t ino,

@@ -79,7 +79,6 @@ int names_inode_forget(struct names *names, uint64_t ino)
 {
     struct names_key inode = names_key_number(NAMES_INODE, ino);
     struct names_key text = names_key_number(NAMES_SYMLINK, ino);
-    struct names_key origin = names_key_number(NAMES_ORIGIN, ino);
     struct inode old;
     int rc = names_inode_get(names, ino, &old);
 
@@ -88,7 +87,7 @@ int names_inode_forget(struct names *names, uint64_t ino)
     if (rc == 0 && old.type == INODE_SYMLINK)
         rc = names_del(names, &text);
     if (rc == 0 && inode_is_sealed(&old))
-        rc = names_del(names, &origin);
+        rc = names_origin_drop(names, ino);
     if (rc == 0 && inode_is_sealed(&old))
         rc = names_ec_drop(names, ino);
     if (rc == 0 && (old.special != 0 || !names_xattr_is_marked(&old)))

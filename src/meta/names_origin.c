@@ -14,6 +14,13 @@ int names_origin_put(struct names *names, uint64_t ino,
     return names_put(names, &key, value, origin_encode(origin, value));
 }
 
+int names_origin_drop(struct names *names, uint64_t ino)
+{
+    struct names_key key = names_key_number(NAMES_ORIGIN, ino);
+
+    return names_del(names, &key);
+}
+
 int names_origin_get(struct names *names, uint64_t ino,
                      struct origin *origin_out)
 {

@@ -101,6 +101,7 @@ enum proto_write_mark { PROTO_WRITES_GET, PROTO_WRITES_SET, PROTO_WRITES_DROP };
 
 #define PROTO_SEALED_TEXT                                                      \
     "the file is sealed: `capstan unseal` gives this name a writable copy"
+#define PROTO_ROOM_TEXT "the target is full, and room is being made"
 #define PROTO_LOST_TEXT                                                        \
     "a part of the file is lost: remove it, and write it again; `capstan "     \
     "fsck` lists such files"
@@ -115,6 +116,7 @@ enum proto_mark {
     PROTO_MARK_END_FETCH,
     PROTO_MARK_RESEAL,
     PROTO_MARK_NOTHING,
+    PROTO_MARK_THAW,
 };
 
 /* What TIER_SET does, and with which of its fields. */
@@ -127,7 +129,15 @@ enum proto_tier {
     PROTO_TIER_READ, /* in this turn, last at time_ns */
     PROTO_TIER_RELEASE,
     PROTO_TIER_FORCE_RELEASE,
+    /* Of soft seals: server/tier/soft.h. */
+    PROTO_TIER_BEGIN_SOFT_SEAL,
+    PROTO_TIER_THAW,     /* turn: in which the columns were emptied, or 0 */
+    PROTO_TIER_EMPTY,    /* the same, but absent bytes are given up */
+    PROTO_TIER_END_THAW, /* turn: in which the columns were opened */
+    PROTO_TIER_PROMISE,  /* of no file: writers shall wait for room */
 };
+
+#define PROTO_IMPORT_SOFT 0x10000u /* in IMPORT's mode */
 
 /* What FETCH_STEP does. */
 enum proto_fetch {

@@ -686,6 +686,9 @@ static void call_answered(struct rpc_link *link,
     expiry_note_answer(call, header->floor);
     if (rc == -ERR_BUSY) {
         take_text(call, body, header->body);
+        if (strcmp(call->text, PROTO_ROOM_TEXT) ==
+            0) /* no deadline runs then */
+            link->advanced_ns = clock_now(link->rpc->config.clock);
         put_off(link, call);
         if (call->losses_max > 0 && (header->flags & PROTO_FLAG_BROKEN))
             call->nbusy--; /* this try counts as lost */

@@ -300,7 +300,8 @@ static inline uint32_t user_of(const struct rpc_request *request)
     return request->caller != NULL ? request->caller->cred.uid : request->user;
 }
 
-/** Answer with a code that may be the store's -ERR_SEALED or -ERR_LOST. */
+/** Answer with a code that may be the store's -ERR_SEALED or -ERR_LOST, or the
+ *  -EINPROGRESS of fetch_queue_ask_room(). */
 static inline void srv_reply(struct rpc_request *request, int rc,
                              const union proto_rep *rep, const char *text)
 {
@@ -308,6 +309,8 @@ static inline void srv_reply(struct rpc_request *request, int rc,
         rpc_reply(request, -EPERM, NULL, PROTO_SEALED_TEXT);
     else if (rc == -ERR_LOST)
         rpc_reply(request, -EIO, NULL, PROTO_LOST_TEXT);
+    else if (rc == -EINPROGRESS)
+        rpc_reply(request, -ERR_BUSY, NULL, PROTO_ROOM_TEXT);
     else
         rpc_reply(request, rc, rep, text);
 }

@@ -55,7 +55,7 @@ enum obj_state { OBJ_OPEN, OBJ_SEALED, OBJ_ABSENT };
 /* Each gives -ESTALE if the object has a later turn, or does not come from the
  * state named; and -ENODATA if it has not `length` bytes where that is named. */
 enum obj_mark {
-    OBJ_SEAL,        /* open to sealed; the turn is 0 */
+    OBJ_SEAL,        /* open to sealed; in a later turn, unless both are 0 */
     OBJ_RELEASE,     /* to absent and empty; from sealed, in a later turn */
     OBJ_BEGIN_FETCH, /* the same, but a repeat keeps what was written since */
     OBJ_END_FETCH,   /* absent to sealed, with `length` bytes */
@@ -63,6 +63,7 @@ enum obj_mark {
     OBJ_LOSE,        /* an open, empty object has lost its bytes; others stay */
     OBJ_BEGIN_PARTS, /* to absent, keeping the bytes that are known to be whole */
     OBJ_END_PARTS,   /* as OBJ_END_FETCH, if it has all parts */
+    OBJ_THAW,        /* sealed to open; the turn stays, against late marks */
 };
 
 /** Does it change what is read? */

@@ -36,7 +36,7 @@ bool read_is_small(const struct capstan_transfer *transfer)
 {
     const struct capstan_run *run = transfer->runs;
     const struct inode *inode = &transfer->file->inode;
-    uint64_t end = inode_is_sealed(inode) ? inode->size : INT64_MAX;
+    uint64_t end = inode_is_frozen(inode) ? inode->size : INT64_MAX;
 
     return !transfer->is_write && transfer->nruns == 1 && run->count == 1 &&
            run->length > 0 && run->length <= READ_BYTES_MAX &&

@@ -189,6 +189,7 @@ static int begin_sealed(struct batch *batch, struct batch_slot *slot)
     slot->call.req.tier_set =
         (struct proto_req_tier_set){.ino = slot->inode.ino,
                                     .what = PROTO_TIER_END_SEAL,
+                                    .turn = slot->inode.turn,
                                     .size = column.size,
                                     .time_ns = column.mtime_ns};
     return rc;

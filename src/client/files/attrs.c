@@ -17,6 +17,7 @@
 
 #include "client/files/file.h"
 #include "client/io/first_write.h"
+#include "client/io/thaw.h"
 #include "client/session/dir_targets.h"
 
 #include <sys/stat.h>
@@ -132,13 +133,23 @@ int cli_setattr(struct capstan_session *session, uint64_t ino,
                 const struct capstan_change *change, uint64_t deadline_ns,
                 const char *what, struct cli_found *found)
 {
+    bool is_resize = (change->valid & CAPSTAN_SET_SIZE) != 0,
+         may_thaw = is_resize ||
+                    ((change->valid & CHANGE_UID) && session->cred.uid == 0);
     struct cli_call call;
     int rc = check_size(session, ino, change, deadline_ns, what);
 
     if (rc != 0)
         return rc;
-    cli_setattr_init(session, ino, change, &call);
     first_write_note_attributes(session, ino);
-    rc = send(session, &call, deadline_ns, what, found);
-    return rc == 0 ? follow_up(session, change, deadline_ns, what, found) : rc;
+    for (unsigned tries = 1;; tries++) {
+        cli_setattr_init(session, ino, change, &call);
+        if ((rc = send(session, &call, deadline_ns, what, found)) == 0)
+            rc = follow_up(session, change, deadline_ns, what, found);
+        if (!may_thaw || tries == THAW_TRIES ||
+            !cli_thaw_refused(session, ino, is_resize && change->size == 0,
+                              what, &rc))
+            return rc;
+        deadline_ns = cli_deadline(session);
+    }
 }

@@ -22,6 +22,7 @@
 #include "client/io/io.h"
 #include "client/io/blocks.h"
 #include "client/io/readahead.h"
+#include "client/io/thaw.h"
 #include "client/io/unsynced.h"
 #include "client/session/call.h"
 #include "client/session/passes.h"
@@ -221,7 +222,8 @@ static int change_size(struct capstan_file *file, const struct ask *ask,
                        const char *what)
 {
     struct capstan_session *session = file->session;
-    uint64_t deadline = cli_deadline(session);
+    bool is_emptying = ask->opcode == PROTO_OP_obj_truncate && ask->size == 0;
+    unsigned tries = 0;
     int rc = cli_enter(session);
 
     if (rc != 0)
@@ -230,11 +232,17 @@ static int change_size(struct capstan_file *file, const struct ask *ask,
         return cli_fail(session, -EBADF, "%s %s", what, file->path);
     if (ask->size > INT64_MAX)
         return cli_fail(session, -EFBIG, "%s %s", what, file->path);
-    rc =
-        cli_touch(session, file->inode.ino, deadline, file->path, &file->inode);
-    if (rc == 0)
-        rc = resize(session, &file->inode, file->unsynced, ask, deadline,
-                    file->path);
+    do {
+        uint64_t deadline = cli_deadline(session);
+
+        rc = cli_touch(session, file->inode.ino, deadline, file->path,
+                       &file->inode);
+        if (rc == 0)
+            rc = resize(session, &file->inode, file->unsynced, ask, deadline,
+                        file->path);
+    } while (++tries < THAW_TRIES &&
+             cli_thaw_refused(session, file->inode.ino, is_emptying, file->path,
+                              &rc));
     if (rc == 0)
         file->is_dirty = true;
     first_write_note_change(file);

@@ -127,7 +127,7 @@ static int judge(struct capstan_session *session, struct open_args *args)
     if (cli_layout_known(session, &inode->layout) != 0)
         return cli_fail(session, -ERR_CLUSTER, "%s: layout", file->path);
     if ((file->flags & CAPSTAN_OPEN_WRITE) && inode->state != INODE_WRITABLE &&
-        file->turn == 0)
+        !inode_is_soft(inode) && file->turn == 0)
         return cli_fail_said(session, -EPERM, PROTO_SEALED_TEXT, "%s",
                              file->path);
     file->inode = *inode;
@@ -241,7 +241,7 @@ static void keep_ahead(const struct open_args *args)
     args->file->traffic.bytes = found->moved != 0 ? found->moved : found->data_len;
     if (found->open_ns != 0)
         leased_files_put(args->file->session, found);
-    if (found->data_len > 0 && inode_is_sealed(&found->inode) &&
+    if (found->data_len > 0 && inode_is_frozen(&found->inode) &&
         !found->inode.layout.is_striped && found->inode.size == found->data_len)
         blocks_put(args->file, found->data, found->data_len);
 }

@@ -83,8 +83,11 @@ int capstan_file_version(struct capstan_file *file, uint64_t *version_out,
     }
     if (rc != 0)
         return rc;
-    *version_out =
-        inode_is_sealed(&size.inode) ? CAPSTAN_VERSION_SEALED : version;
+    /* A soft seal's version lasts through evictions and fetches. */
+    *version_out = !inode_is_sealed(&size.inode) ? version
+                   : inode_is_soft(&size.inode)
+                       ? rng_mix(size.inode.parent) | 1ull << 63
+                       : CAPSTAN_VERSION_SEALED;
     cli_stat_whole(stat_out, &size);
     return 0;
 }

@@ -76,8 +76,9 @@ static bool end(struct cli_want *want, int rc, const char *text)
  */
 static bool end_present(struct cli_want *want, const struct inode *inode)
 {
-    bool is_lost = inode->state != INODE_SEALED ||
-                   (want->was_present && inode->turn == want->inode.turn);
+    bool is_lost = (inode->state != INODE_SEALED && !want->may_thaw) ||
+                   (want->was_present && inode->turn == want->inode.turn &&
+                    inode->state == want->inode.state);
 
     if (is_lost && inode->nlink == 0)
         return end(want, -ESTALE, "");

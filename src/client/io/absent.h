@@ -26,6 +26,7 @@ struct cli_want {
     uint64_t source; /* the repository to pull from; or 0 */
     bool has_parts;
     char text[PROTO_TEXT_MAX];
+    bool may_thaw; /* set by the caller: then `inode` may have lost its seal */
     /* inside */
     bool is_active;
     bool was_present; /* the last wait ended so, in inode.turn */

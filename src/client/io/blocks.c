@@ -179,7 +179,7 @@ static struct block *create(struct capstan_file *file, const struct run *run,
                             .kind = kind,
                             .eof = UINT64_MAX,
                             .sent_ns = file->session->left_ns,
-                            .is_sealed = inode_is_sealed(&file->inode)};
+                            .is_sealed = inode_is_frozen(&file->inode)};
     DL_PREPEND(cache->used, block);
     cache->nused++;
     file->nblocks++;

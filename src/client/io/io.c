@@ -23,6 +23,10 @@
  * bytes (IO_PULL), or reads all again if the file is present. A file that has parts
  * is first read as a present one. Only a column that says that it is sealed may have holes.
  *
+ * A soft seal can end at any time, so such a file is read as an unsealed one until an
+ * answer shows its state. A write that meets a seal thaws the file, if it can
+ * (IO_THAW), and then writes all again.
+ *
  * A part of a read whose link keeps breaking is read anew in smaller parts
  * (reread.h).
  *
@@ -46,6 +50,7 @@
 #include "client/io/pull.h"
 #include "client/io/reread.h"
 #include "client/io/size.h"
+#include "client/io/thaw.h"
 #include "client/session/call.h"
 
 #include <stdarg.h>
@@ -127,6 +132,8 @@ static void stop_all(struct capstan_request *request)
         cli_call_stop(session, &request->want->call);
     if (request->pull != NULL)
         pull_stop(request);
+    if (request->thaw != nullptr)
+        cli_thaw_stop(session, request->thaw);
 }
 
 static void release(struct capstan_request *request)
@@ -141,6 +148,8 @@ static void release(struct capstan_request *request)
     free(request->want);
     free(request->pull);
     request->pull = NULL;
+    free(request->thaw);
+    request->thaw = nullptr;
     free(request->parts);
     request->size = NULL;
     request->stripe = NULL;
@@ -313,6 +322,14 @@ static void end_short(struct capstan_request *request, struct io_part *part)
     part->state = IO_PART_FREE;
 }
 
+/* True if a write's call has failed for a seal, which may be soft. */
+static bool may_thaw(const struct capstan_request *request, int rc,
+                     const char *said)
+{
+    return rc == -EPERM && request->is_write && request->thaws < THAW_TRIES &&
+           strcmp(said, PROTO_SEALED_TEXT) == 0;
+}
+
 static void collect_part(struct capstan_request *request, struct io_part *part)
 {
     part->state = IO_PART_FREE;
@@ -333,6 +350,8 @@ static void collect_part(struct capstan_request *request, struct io_part *part)
         return; /* the column lies beyond the file's end */
     } else if (part->rc == -ERR_ABSENT || is_missing(part)) {
         request->is_absent = true;
+    } else if (may_thaw(request, part->rc, part->call.text)) {
+        request->is_refused = true;
     } else if (part->rc != 0) {
         fail_part(request, part, part->rc);
     } else if (request->is_write) {
@@ -430,7 +449,8 @@ static enum io_state step_run(struct capstan_request *request)
     if (request->rc == -ETIMEDOUT && !request->is_write)
         return finish(request);
     wants_size = request->is_short && !request->has_eof;
-    if (request->rc == 0 && !wants_size && !request->is_absent) {
+    if (request->rc == 0 && !wants_size && !request->is_absent &&
+        !request->is_refused) {
         generate(request);
         if (request->is_all_given || request->nsent == 0)
             send_open(request);
@@ -438,6 +458,8 @@ static enum io_state step_run(struct capstan_request *request)
     }
     if (request->nsent > 0)
         return IO_RUN;
+    if (request->rc == 0 && request->is_refused)
+        return IO_THAW;
     if (request->rc == 0 && request->is_absent)
         return request->coded != NULL ? IO_CODED : IO_WANT;
     if (request->rc == 0 && wants_size)
@@ -494,6 +516,20 @@ static enum io_state take_sealed(struct capstan_request *request,
     request->is_sealed = request->has_eof = true;
     request->is_absent = false;
     request->eof = inode->size;
+    restart(request);
+    return io_first_state(request);
+}
+
+/* The file turns out to be thawed: read or write all again, as of an unsealed one. */
+static enum io_state take_thawed(struct capstan_request *request,
+                                 const struct inode *inode)
+{
+    request->file->inode = *inode;
+    request->is_spread |= inode->layout.is_striped;
+    request->is_sealed = request->has_eof = request->is_short = false;
+    request->is_absent = request->is_refused = false;
+    request->moved = 0;
+    request->guard_ns = cli_deadline(request->session);
     restart(request);
     return io_first_state(request);
 }
@@ -584,12 +620,16 @@ static enum io_state take_want(struct capstan_request *request)
                         want->rc == -EAGAIN ? "" : want->text, "absent");
         return finish(request);
     }
+    if (!inode_is_sealed(&want->inode))
+        return take_thawed(request, &want->inode);
     if (inode_is_present(&want->inode))
         return take_sealed(request, &want->inode);
     file->inode = want->inode;
     file->source = (struct cli_source){
         .repository = want->source,
-        .until_ns = clock_now(request->session->clock) + PULL_SOURCE_NS,
+        .until_ns = inode_is_soft(&want->inode)
+                        ? 0
+                        : clock_now(request->session->clock) + PULL_SOURCE_NS,
         .has_parts = want->has_parts};
     request->is_spread |= want->inode.layout.is_striped;
     request->is_sealed = request->has_eof = true;
@@ -617,10 +657,12 @@ static enum io_state step_want(struct capstan_request *request)
         io_request_fail(request, -ENOMEM, "", "absent");
         return finish(request);
     }
-    if (is_new)
+    if (is_new) {
+        want->may_thaw = !inode_is_frozen(&request->file->inode);
         cli_want_start(session, want, request->file->inode.ino,
                        request->is_nowait ? PROTO_OP_want : PROTO_OP_want_bytes,
                        !request->is_nowait && !request->is_resident_only);
+    }
     request->guard_ns = cli_deadline(session);
     return cli_want_step(session, want) ? take_want(request) : IO_WANT;
 }
@@ -631,6 +673,32 @@ static enum io_state step_pull(struct capstan_request *request)
 
     request->guard_ns = cli_deadline(request->session);
     return next == IO_DONE ? finish(request) : next;
+}
+
+static enum io_state step_thaw(struct capstan_request *request)
+{
+    struct cli_thaw *thaw = request->thaw;
+
+    if (thaw == nullptr &&
+        (thaw = request->thaw = mem_calloc(1, sizeof(*thaw))) == nullptr) {
+        io_request_fail(request, -ENOMEM, "", "seal");
+        return finish(request);
+    }
+    if (thaw->step == THAW_NEW) {
+        restart(request);
+        thaw->ino = request->file->inode.ino;
+    }
+    request->guard_ns = cli_deadline(request->session);
+    if (!cli_thaw_step(request->session, thaw))
+        return IO_THAW;
+    if (thaw->rc != 0) {
+        io_request_fail(request, thaw->rc, thaw->text, "seal");
+        return finish(request);
+    }
+    cli_thaw_stop(request->session, thaw);
+    thaw->step = THAW_NEW;
+    request->thaws++;
+    return take_thawed(request, &thaw->inode);
 }
 
 static enum io_state step_coded(struct capstan_request *request)
@@ -675,10 +743,17 @@ static enum io_state step_stripe(struct capstan_request *request)
     }
     if (!cli_columns_step(call, &request->file->inode.layout))
         return IO_STRIPE;
+    if (may_thaw(request, call->rc, call->rpc.text)) {
+        free(call);
+        request->stripe = nullptr;
+        return IO_THAW;
+    }
     if (call->rc != 0) {
         fail_call(request, call->rc, call);
         return finish(request);
     }
+    free(call);
+    request->stripe = nullptr;
     request->is_spread = true;
     return IO_RUN;
 }
@@ -690,6 +765,7 @@ static void pump(struct capstan_request *request)
         [IO_AHEAD] = step_ahead, [IO_STRIPE] = step_stripe,
         [IO_RUN] = step_run,     [IO_SIZE] = step_size,
         [IO_WANT] = step_want,   [IO_PULL] = step_pull,
+        [IO_THAW] = step_thaw,
         [IO_CODED] = step_coded,
     };
     enum io_state before;
@@ -747,6 +823,8 @@ static uint64_t pause_end(const struct capstan_request *request)
         return request->wait_ns;
     if (request->state == IO_PULL)
         return pull_next_timer(request);
+    if (request->state == IO_THAW)
+        return cli_thaw_timer(request->thaw);
     if (request->coded != NULL)
         return request->coded->pause_ns;
     return request->want != NULL ? request->want->ask_ns : UINT64_MAX;

@@ -77,6 +77,7 @@ enum io_state {
     IO_SIZE,   /* bytes were missing: asks for record and size */
     IO_WANT,   /* the file is absent: asks its home, or waits for a fetch */
     IO_PULL,   /* and gets its bytes in pieces: client/io/pull.h */
+    IO_THAW,   /* a write has met a seal: client/io/thaw.h */
     IO_CODED,  /* the file is coded: client/io/coded_read.h */
     IO_DONE,
 };
@@ -134,9 +135,12 @@ struct capstan_request {
     struct cli_call *stripe; /* IO_STRIPE */
     struct cli_want *want;   /* IO_WANT, and from then on */
     struct pull *pull;       /* IO_PULL, and from then on */
+    struct cli_thaw *thaw;   /* IO_THAW */
+    unsigned thaws;          /* that have ended */
     struct coded_read *coded; /* IO_CODED, and IO_RUN on slices */
     bool is_sealed;          /* read: eof is the record's */
     bool is_absent;          /* a column has said so */
+    bool is_refused;         /* write: a column is sealed */
     bool is_nowait;          /* as the session's two, at its start */
     bool is_resident_only;
     char text[CAPSTAN_ERROR_TEXT_MAX];

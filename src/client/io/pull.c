@@ -38,6 +38,7 @@ struct pull {
     size_t run;  /* the next span begins in this one, */
     uint64_t at; /* here or later */
     uint64_t repository;
+    uint64_t softness; /* the inode's; it changes with the bytes */
     uint32_t uid;
     unsigned rounds;
     char failure[PROTO_TEXT_MAX]; /* a mover's, for this owner and repository */
@@ -246,13 +247,14 @@ static int begin(struct capstan_request *request)
     if (pull == NULL &&
         (pull = request->pull = mem_calloc(1, sizeof(*pull))) == NULL)
         return -ENOMEM;
-    if (pull->failure[0] != '\0' && pull->uid == file->inode.uid &&
+    if (pull->failure[0] != '\0' && pull->uid == file->inode.uid && pull->softness == file->inode.parent &&
         pull->repository == file->source.repository)
         return -EIO;
     pull->is_active = true;
     pull->failure[0] = '\0';
     pull->run = pull->at = 0;
     pull->uid = file->inode.uid;
+    pull->softness = file->inode.parent;
     pull->repository = file->source.repository;
     for (unsigned i = 0; i < LANES; i++)
         pull->lanes[i].request = request;

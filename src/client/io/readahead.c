@@ -322,7 +322,7 @@ static bool note_read(struct capstan_file *file, const struct run *runs,
     if (!is_one || runs->length > SMALL_MAX || session->no_readahead) {
         if (ahead != NULL)
             ahead->nrecords = ahead->pattern_bytes = 0;
-        return is_one && file->nblocks > 0 && inode_is_sealed(&file->inode);
+        return is_one && file->nblocks > 0 && inode_is_frozen(&file->inode);
     }
     fetch_head(file, runs);
     is_cropped = fetch_crop(file, runs);

@@ -189,7 +189,7 @@ static void set_map(struct capstan_request *request)
     request->cursor.runs = request->runs;
     request->cursor.nruns = request->nruns;
     request->is_sealed = request->has_eof =
-        !request->is_write && inode_is_sealed(&request->file->inode);
+        !request->is_write && inode_is_frozen(&request->file->inode);
     request->eof = request->file->inode.size;
 }
 
@@ -215,6 +215,9 @@ enum io_state io_first_state(const struct capstan_request *request)
                : request->file->turn != 0            ? IO_PULL
                : request->file->source.has_parts     ? IO_RUN
                                                      : IO_WANT;
+    if (request->is_write && request->nruns > 0 &&
+        inode_is_soft(&request->file->inode) && request->file->turn == 0)
+        return IO_THAW;
     if (request->is_write && layout_used(layout) < layout->width &&
         io_columns_needed(request) > layout_used(layout))
         return IO_STRIPE;
@@ -275,7 +278,7 @@ static int begin(struct capstan_file *file, const struct capstan_run *runs, size
     request->is_append = is_write && file->append != APPEND_NONE;
     request->block = block;
     request->part_bytes = IO_PART_BYTES;
-    if (block != NULL && !inode_is_sealed(&file->inode))
+    if (block != NULL && !inode_is_frozen(&file->inode))
         request->lease = PROTO_LEASE_NEEDED;
     request->began_ns = file->session->left_ns;
     request->is_nowait = file->session->is_nowait;

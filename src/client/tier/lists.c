@@ -104,6 +104,29 @@ static int add_summary(void *ctx, const union proto_rep *rep)
     return 0;
 }
 
+int capstan_promise_room(struct capstan_session *session)
+{
+    unsigned n = session->cluster->ntargets;
+    uint64_t deadline = clock_now(session->clock) + SUMMARY_WAIT_NS;
+    struct cli_call *calls, *failed;
+    int rc = cli_enter(session);
+
+    if (rc != 0)
+        return rc;
+    if ((calls = mem_calloc(n, sizeof(*calls))) == nullptr)
+        return cli_fail(session, -ENOMEM, "room");
+    for (unsigned i = 0; i < n; i++) {
+        calls[i] = (struct cli_call){.target = session->cluster->target_ids[i],
+                                     .opcode = PROTO_OP_tier_set,
+                                     .req.tier_set.what = PROTO_TIER_PROMISE};
+        cli_call_start(session, &calls[i], deadline);
+    }
+    if ((rc = cli_calls_wait(session, calls, n, deadline, &failed)) != 0)
+        cli_call_fail(session, failed, "room");
+    free(calls);
+    return rc;
+}
+
 int capstan_tier_summary(struct capstan_session *session,
                          struct capstan_tier_summary *summary_out)
 {

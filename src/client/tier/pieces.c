@@ -342,6 +342,9 @@ static int keep(struct serving *serving, struct capstan_fetch **fetch_p,
         return 0;
     if (!serving->look.has_parts)
         rc = cli_parts_turn(session, false, &fetch->inode);
+    /* A file under a soft seal may have been rewritten since the piece was read. */
+    if (rc == 0 && fetch->inode.parent != serving->look.inode.parent)
+        return cli_fail(session, -ESTALE, "piece");
     if (rc == 0)
         rc = cli_parts_begin(session, &fetch->inode, mask, &columns);
     if (rc == 0)

@@ -46,7 +46,8 @@ enum capstan_state cli_state(const struct inode *inode)
 
 enum capstan_state capstan_file_state(const struct capstan_file *file)
 {
-    return cli_state(&file->inode);
+    return inode_is_soft(&file->inode) ? CAPSTAN_WRITABLE
+                                       : cli_state(&file->inode);
 }
 
 /*
@@ -105,6 +106,7 @@ static void see_column(const struct layout *layout, unsigned column,
         all->mtime_ns = rep->mtime_ns;
     if (rep->read_age_ns < all->read_age_ns)
         all->read_age_ns = rep->read_age_ns;
+    all->digest += cli_column_digest(column, rep->size, rep->mtime_ns);
     all->read_bytes += rep->read_bytes;
     all->unsealed |= (uint64_t)!rep->is_sealed << column;
 }
@@ -276,6 +278,7 @@ int cli_look_at_home(struct capstan_session *session, uint64_t ino,
     look->has_parts = look->inode.state == INODE_ABSENT &&
                       origin_has_parts(&look->origin, look->inode.turn);
     look->stat.state = cli_state(&look->inode);
+    look->stat.is_soft = inode_is_soft(&look->inode);
     look->stat.size = look->inode.size;
     look->stat.fetched_ns =
         look->origin.fetched_ns > 0 ? look->origin.fetched_ns : 0;
@@ -416,6 +419,24 @@ static int verify_unsealed(struct capstan_session *session, uint64_t ino,
     return cli_verify_copies(session, inode, how, "seal");
 }
 
+/* Finish the seal of an inode that the home has begun to seal. */
+static int end_seal(struct capstan_session *session, struct inode *inode,
+                    struct cli_columns *columns_out)
+{
+    int rc = seal_columns(session, inode, columns_out);
+
+    if (rc != 0 || inode_is_sealed(inode))
+        return rc;
+    return tier_set(
+        session,
+        &(struct proto_req_tier_set){.ino = inode->ino,
+                                     .what = PROTO_TIER_END_SEAL,
+                                     .turn = inode->turn,
+                                     .size = columns_out->size,
+                                     .time_ns = columns_out->mtime_ns},
+        "seal", inode);
+}
+
 int cli_seal(struct capstan_session *session, uint64_t ino, enum cli_verify how)
 {
     struct proto_req_tier_set req = {.ino = ino, .what = PROTO_TIER_BEGIN_SEAL};
@@ -426,17 +447,52 @@ int cli_seal(struct capstan_session *session, uint64_t ino, enum cli_verify how)
     if (rc == 0)
         rc = tier_set(session, &req, "seal", &inode);
     if (rc == -EPERM && cli_is_ours(session))
-        return look_again(session, ino, &inode) == 0 && inode_is_sealed(&inode)
+        return look_again(session, ino, &inode) == 0 && inode_is_frozen(&inode)
                    ? 0
                    : rc;
-    if (rc == 0 && !inode_is_sealed(&inode))
-        rc = seal_columns(session, &inode, &columns);
-    if (rc != 0 || inode_is_sealed(&inode))
+    return rc != 0 || inode_is_sealed(&inode)
+               ? rc
+               : end_seal(session, &inode, &columns);
+}
+
+/* Seal a file softly. Only the columns' answers to the seal prove that no write has
+ * come in between. @param token_out  its change token before the seal. */
+static int seal_softly(struct capstan_session *session, uint64_t ino,
+                       struct inode *inode_out, uint32_t *token_out)
+{
+    const struct proto_req_tier_set req = {.ino = ino,
+                                           .what = PROTO_TIER_BEGIN_SOFT_SEAL};
+    struct cli_columns columns = {};
+    struct inode before;
+    int rc = tier_set(session, &req, "seal", inode_out);
+
+    if (rc == 0 && !inode_is_soft(inode_out))
+        return cli_fail_said(session, -EPERM, PROTO_SEALED_TEXT, "offer");
+    before = *inode_out;
+    if (rc == 0 && !inode_is_sealed(inode_out))
+        rc = end_seal(session, inode_out, &columns);
+    *token_out = inode_token(&before, columns.mtime_ns, columns.digest);
+    return rc;
+}
+
+int capstan_offer(struct capstan_session *session,
+                  const struct capstan_stat *stat,
+                  const struct capstan_origin *origin)
+{
+    struct proto_req_tier_set req = {.ino = stat->ino,
+                                     .what = PROTO_TIER_ORIGIN};
+    uint8_t bytes[ORIGIN_MAX];
+    struct inode inode = {};
+    uint32_t token = 0;
+    int rc = encode_origin(session, origin, bytes, &req.origin);
+
+    if (rc != 0 || (rc = seal_softly(session, stat->ino, &inode, &token)) != 0)
         return rc;
-    req.what = PROTO_TIER_END_SEAL;
-    req.size = columns.size;
-    req.time_ns = columns.mtime_ns;
-    return tier_set(session, &req, "seal", NULL);
+    if (inode.size != stat->size || inode.mtime_ns != stat->mtime_ns ||
+        inode.ctime_ns != stat->ctime_ns || token != stat->token)
+        return cli_fail_said(session, -ESTALE, "the file has changed", "offer");
+    req.turn = (uint32_t)(inode.parent >> INODE_TURN_SHIFT) + 1;
+    return tier_set(session, &req, "offer", NULL);
 }
 
 int capstan_seal(struct capstan_session *session, uint64_t ino)
@@ -451,6 +507,7 @@ int capstan_seal(struct capstan_session *session, uint64_t ino)
 struct import {
     const char *what;
     struct proto_req_import req;
+    uint32_t softness; /* PROTO_IMPORT_SOFT, or 0 */
     struct capstan_stat *stat_out;
 };
 
@@ -471,7 +528,7 @@ static int import_name(struct capstan_session *session,
     if (rc != 0)
         return rc;
     call.acl = cli_new_acl(&made);
-    call.req.import.mode = made.mode;
+    call.req.import.mode = made.mode | import->softness;
     call.req.import.parent = name->parent;
     call.req.import.text = cli_text(name);
     call.req.import.gid = made.gid;
@@ -486,11 +543,14 @@ int capstan_import_at(struct capstan_session *session, uint64_t dir,
                       const char *name, const struct capstan_import *import,
                       struct capstan_stat *stat_out)
 {
-    struct import args = {.what = name,
-                          .req = {.mode = cli_mode(import->mode, CLI_MODE_FILE),
-                                  .uid = session->cred.uid,
-                                  .size = import->size,
-                                  .mtime_ns = (uint64_t)import->mtime_ns}};
+    struct import args = {
+        .what = name,
+        .softness = import->mode & CAPSTAN_IMPORT_SOFT ? PROTO_IMPORT_SOFT : 0,
+        .req = {.mode = cli_mode(import->mode & ~CAPSTAN_IMPORT_SOFT,
+                                 CLI_MODE_FILE),
+                .uid = session->cred.uid,
+                .size = import->size,
+                .mtime_ns = (uint64_t)import->mtime_ns}};
     uint8_t bytes[ORIGIN_MAX];
     int rc = cli_enter(session);
 
@@ -572,6 +632,7 @@ int capstan_want(struct capstan_session *session, uint64_t ino, unsigned flags)
 
     if (rc != 0 || !inode_is_sealed(&look.inode))
         return rc;
+    want.may_thaw = inode_is_soft(&look.inode);
     cli_want_start(session, &want, ino, PROTO_OP_want,
                    (flags & CAPSTAN_WANT_WAIT) != 0);
     while (!cli_want_step(session, &want))

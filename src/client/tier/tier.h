@@ -18,6 +18,7 @@ enum capstan_state cli_state(const struct inode *inode);
 struct cli_columns {
     uint64_t size;     /* of the file */
     uint64_t mtime_ns; /* the latest of any column */
+    uint64_t digest;   /* of their sizes and times, as in a change token */
     uint64_t read_bytes;
     uint64_t read_age_ns; /* time since the last read of any column */
     uint64_t unsealed;    /* bit i is set if column i is not sealed */

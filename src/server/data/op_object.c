@@ -213,17 +213,18 @@ static void state_done(struct obj_io *io)
 
 void op_obj_state(struct srv_target *target, struct rpc_request *request)
 {
-    static const enum obj_mark marks[PROTO_MARK_NOTHING + 1] = {
+    static const enum obj_mark marks[PROTO_MARK_THAW + 1] = {
         [PROTO_MARK_SEAL] = OBJ_SEAL,
         [PROTO_MARK_RELEASE] = OBJ_RELEASE,
         [PROTO_MARK_BEGIN_FETCH] = OBJ_BEGIN_FETCH,
         [PROTO_MARK_END_FETCH] = OBJ_END_FETCH,
         [PROTO_MARK_RESEAL] = OBJ_RESEAL,
+        [PROTO_MARK_THAW] = OBJ_THAW,
     };
     const struct proto_req_obj_state *req = &request->body.obj_state;
     struct object_task *task;
 
-    if (req->mark > PROTO_MARK_NOTHING || req->ino == 0) {
+    if (req->mark > PROTO_MARK_THAW || req->ino == 0) {
         rpc_reply(request, -EINVAL, NULL, NULL);
         return;
     }

@@ -291,6 +291,7 @@ static void run_import(struct names_op *op, struct names *names)
         .mode = req->mode & MODE_MASK,
         .uid = req->uid,
         .gid = req->gid,
+        .parent = req->mode & PROTO_IMPORT_SOFT ? INODE_SOFT : 0,
         .state = req->size > 0 ? INODE_ABSENT : INODE_SEALED,
         .size = req->size,
     };

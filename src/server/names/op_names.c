@@ -549,7 +549,10 @@ static void run_setattr(struct names_op *op, struct names *names)
     if (op->rc == 0)
         op->rc = acls_may_change(names, &cred, &rep->inode, &change);
     if (op->rc == 0 && rep->inode.state != INODE_WRITABLE &&
-        (req->valid & (CHANGE_SIZE | CHANGE_WRITTEN)))
+        ((req->valid & (CHANGE_SIZE | CHANGE_WRITTEN)) ||
+         /* No mover of the new owner would know the origin. */
+         (inode_is_soft(&rep->inode) && (req->valid & CHANGE_UID) &&
+          req->uid != rep->inode.uid)))
         op->rc = -ERR_SEALED;
     before = rep->inode;
     if (op->rc == 0)

@@ -47,6 +47,7 @@ struct fetch_queue {
         uint64_t refused_ns;      /* time of the last request without room */
         uint64_t until_ns;        /* deadline for ENOSPC; 0 if none runs */
         uint64_t least;           /* request size that started the deadline */
+        uint64_t promised_ns;     /* end of the last promise of room */
     } room;
 };
 
@@ -423,7 +424,7 @@ int fetch_queue_ask_room(struct fetch_queue *queue, uint64_t bytes)
 
     for (unsigned i = 0; i < queue->nmovers; i++)
         has_mover |= is_alive(queue, &queue->movers[i]);
-    if (!has_mover)
+    if (!has_mover && now >= queue->room.promised_ns)
         return -ENOSPC;
     if (queue->room.until_ns == 0 || size < queue->room.least ||
         now - queue->room.refused_ns > ROOM_FORGOTTEN_NS) {
@@ -435,6 +436,8 @@ int fetch_queue_ask_room(struct fetch_queue *queue, uint64_t bytes)
         queue->room.bytes = bytes;
         queue->room.bytes_ns = now;
     }
+    if (now < queue->room.promised_ns)
+        return -EINPROGRESS;
     return now < queue->room.until_ns ? -ERR_BUSY : -ENOSPC;
 }
 
@@ -442,6 +445,12 @@ bool fetch_queue_lacked_room(const struct fetch_queue *queue, uint64_t ns)
 {
     return queue->room.refused_ns != 0 &&
            clock_now(queue->clock) - queue->room.refused_ns < ns;
+}
+
+void fetch_queue_promise_room(struct fetch_queue *queue)
+{
+    queue->room.promised_ns = clock_now(queue->clock) + ROOM_PATIENCE_NS;
+    fetch_queue_room_made(queue);
 }
 
 void fetch_queue_room_made(struct fetch_queue *queue)

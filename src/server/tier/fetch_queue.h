@@ -123,8 +123,8 @@ void fetch_queue_count_failure(struct fetch_queue *queue, uint32_t uid,
 /**
  * Record a request that lacks space. Movers learn of it from the counters, and
  * may release files; meanwhile its client repeats it.
- * @return -ERR_BUSY; -ENOSPC without a mover, or after seconds without a
- *         release.
+ * @return -ERR_BUSY; -EINPROGRESS while room is promised; -ENOSPC without a mover,
+ *         or after seconds without a release or promise.
  */
 int fetch_queue_ask_room(struct fetch_queue *queue, uint64_t bytes);
 
@@ -136,6 +136,9 @@ bool fetch_queue_lacked_room(const struct fetch_queue *queue, uint64_t ns);
 
 /** Restart the deadline of requests that wait for space, after a release. */
 void fetch_queue_room_made(struct fetch_queue *queue);
+
+/** The same, for an export that will make files evictable. */
+void fetch_queue_promise_room(struct fetch_queue *queue);
 
 /**
  * Summarize the queue for TIER_SUMMARY. Only a file's owner and user 0 get its

@@ -14,6 +14,7 @@
 #include "server/names/acls.h"
 #include "server/tier/fetch_queue.h"
 #include "server/tier/relay.h"
+#include "server/tier/soft.h"
 
 #include <assert.h>
 
@@ -96,11 +97,19 @@ static int seal(struct names *names, const struct proto_req_tier_set *req,
                 struct inode *inode)
 {
     bool is_end = req->what == PROTO_TIER_END_SEAL;
+    int rc;
 
+    if (req->what == PROTO_TIER_BEGIN_SEAL && inode_is_soft(inode) &&
+        (rc = soft_make_final(names, inode)) != 0)
+        return rc;
     if (inode_is_sealed(inode))
         return 0;
-    if (is_end && inode->state != INODE_SEALING)
-        return -EINVAL;
+    if (inode->parent & INODE_THAWING)
+        return -ESTALE;
+    if (is_end && (inode->state != INODE_SEALING || req->turn != inode->turn))
+        return inode->parent != 0 ? -ESTALE : -EINVAL;
+    if (inode->state == INODE_WRITABLE)
+        soft_begin_seal(inode, req->what == PROTO_TIER_BEGIN_SOFT_SEAL);
     if (is_end) {
         bool may_hide = inode_token(inode, req->time_ns, 0) != 0;
 
@@ -124,12 +133,16 @@ static int set_origin(struct names_task *task, struct names *names,
     struct origin origin;
     int rc = origin_decode(bytes->data, bytes->len, &origin);
 
-    if (rc == 0 && !inode_is_present(inode))
+    if (rc == 0 && !inode_is_present(inode) && !inode_is_soft(inode))
         rc = refuse(task, -EINVAL, "the file is not sealed, or is absent");
     if (rc == 0)
         rc = names_origin_get(names, inode->ino, &old);
     if (rc != 0 && rc != -ENOENT)
         return rc;
+    if (inode_is_soft(inode) &&
+        !soft_takes_origin(inode, task->request->body.tier_set.turn,
+                           rc == 0 ? &old : NULL, &origin))
+        return refuse(task, -ESTALE, "the file has changed");
     origin.flags = (origin.flags & ~kept) | (old.flags & kept);
     origin.fetched_ns = old.fetched_ns;
     origin.used_ns = old.used_ns;
@@ -199,10 +212,13 @@ static void run_set(struct names_op *op, struct names *names)
     op->rc = get_own(task, names, req->ino, inode);
     if (op->rc != 0)
         return;
-    if (inode->type != INODE_FILE || req->what > PROTO_TIER_FORCE_RELEASE)
+    if (inode->type != INODE_FILE || req->what > PROTO_TIER_END_THAW)
         op->rc = refuse(task, -EINVAL, "not a regular file");
-    else if (req->what <= PROTO_TIER_END_SEAL)
+    else if (req->what <= PROTO_TIER_END_SEAL ||
+             req->what == PROTO_TIER_BEGIN_SOFT_SEAL)
         op->rc = seal(names, req, inode);
+    else if (req->what >= PROTO_TIER_THAW)
+        op->rc = soft_thaw(names, req, inode, clock_wall(task->target->clock));
     else if (req->what == PROTO_TIER_ORIGIN)
         op->rc = set_origin(task, names, inode);
     else
@@ -217,11 +233,17 @@ void op_tier_set(struct srv_target *target, struct rpc_request *request)
                                     .is_write = true,
                                     .wants_sync = req->what != PROTO_TIER_READ};
 
-    if (req->what >= PROTO_TIER_RELEASE && fetch != NULL &&
-        fetch->state == FETCH_CLAIMED)
+    if (req->what == PROTO_TIER_PROMISE) {
+        fetch_queue_promise_room(target->fetch_queue);
+        rpc_reply(request, 0,
+                  &(union proto_rep){.tier_set.inode.type = INODE_FILE}, NULL);
+    } else if ((req->what == PROTO_TIER_RELEASE ||
+                req->what == PROTO_TIER_FORCE_RELEASE) &&
+               fetch != NULL && fetch->state == FETCH_CLAIMED) {
         rpc_reply(request, -EBUSY, NULL, "the file is being fetched");
-    else
+    } else {
         names_task_submit_home(target, request, req->ino, &plan);
+    }
 }
 
 /*
@@ -296,7 +318,8 @@ static bool add_entry(void *ctx, uint64_t ino, const struct origin *origin)
 
     if ((repository == 0 ||
          repository == origin_repository(origin->repository)) &&
-        names_inode_get(page->names, ino, &inode) == 0 && inode.nlink > 0 &&
+        names_inode_get(page->names, ino, &inode) == 0 &&
+        (inode.nlink > 0 || inode_is_soft(&inode)) &&
         inode.uid == user_of(request)) {
         wire_put_u64(out, ino);
         wire_put_u64(out, inode.size);

@@ -264,5 +264,5 @@ int trash_ask_room(struct srv_target *target, const struct rpc_request *request,
         relay_is_keeping(target->relay, request->body.write.ino, 0))
         return -ENOSPC;
     rc = fetch_queue_ask_room(target->fetch_queue, bytes);
-    return may_come ? -ERR_BUSY : rc;
+    return may_come && rc == -ENOSPC ? -ERR_BUSY : rc;
 }

@@ -210,7 +210,7 @@ void sums_header_encode(const struct sums_header *header, void *at)
     struct header_sector sector = {0};
     uint32_t format = header->is_near ? FORMAT_NEAR : FORMAT;
 
-    if (header->seal.state != OBJ_OPEN) {
+    if (header->seal.state != OBJ_OPEN || header->seal.turn != 0) {
         format = FORMAT_SEAL;
         sector.turn = htole32(header->seal.turn);
         sector.state = (uint8_t)header->seal.state;

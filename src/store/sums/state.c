@@ -42,8 +42,12 @@ static bool may_mark(const struct sums_seal *seal, const struct obj_io *io)
                (io->turn == seal->turn && seal->state == OBJ_ABSENT);
     if (io->mark == OBJ_END_FETCH || io->mark == OBJ_END_PARTS)
         return io->turn == seal->turn && seal->state != OBJ_OPEN;
-    if (io->mark == OBJ_SEAL && io->turn != 0)
-        return false;
+    if (io->mark == OBJ_THAW)
+        return io->turn >= seal->turn && seal->state != OBJ_ABSENT;
+    if (io->mark == OBJ_SEAL && io->turn > seal->turn)
+        return seal->state != OBJ_ABSENT;
+    if (io->mark == OBJ_SEAL && seal->state == OBJ_OPEN)
+        return seal->turn == 0;
     return seal->state == OBJ_OPEN ||
            (seal->state == OBJ_SEALED && io->turn == seal->turn);
 }
@@ -282,7 +286,8 @@ static void empty_file_synced(struct sum_op *op)
         return;
     }
     object->dirty = object->stale = (struct sums_regions){0};
-    write_seal(op, &(struct sums_seal){OBJ_OPEN, 0, SUMS_SIZE_LOST});
+    write_seal(
+        op, &(struct sums_seal){OBJ_OPEN, object->seal.turn, SUMS_SIZE_LOST});
 }
 
 static void empty_file_made(struct sum_op *op)
@@ -311,6 +316,18 @@ static void lose(struct sum_op *op)
     store_submit(op->store, io);
 }
 
+/* An object that has lost its end under the seal stays short. */
+static void thaw(struct sum_op *op)
+{
+    struct sum_object *object = op->object;
+    bool is_short = object->is_short || (object->seal.state == OBJ_SEALED &&
+                                         object->size < object->seal.size);
+
+    write_seal(
+        op, &(struct sums_seal){OBJ_OPEN, op->user->turn, object->seal.size});
+    object->is_short = is_short;
+}
+
 void mark_start(struct sum_op *op)
 {
     op->object->task = op;
@@ -323,6 +340,10 @@ void mark_start(struct sum_op *op)
         op->user->turn == op->object->seal.turn &&
         parts_cover(op->store, op->object, 0, 0)) {
         mark_end(op);
+        return;
+    }
+    if (op->user->mark == OBJ_THAW) {
+        thaw(op);
         return;
     }
     if (is_to_absent(op->user)) {
