@@ -135,6 +135,9 @@ void deploy_remove_part(const char *root, unsigned first);
  *  it holds something else. */
 void deploy_remove_rest(const char *root);
 
+/** Delete the files of a job, and of movers and watchers. One that still runs ends then. */
+void deploy_remove_agents(const char *root);
+
 /** The live process of a server, or 0. */
 pid_t deploy_pid(const char *root, unsigned server);
 

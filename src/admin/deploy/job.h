@@ -4,6 +4,7 @@
  *
  *     ROOT/job.mark       on each host: struct job
  *     ROOT/job.shared     this host has seen the state file
+ *     ROOT/job.cache      the stopped cluster may serve a job with this key
  *     ROOT/job.export-*   the command of an unfinished `sync --watch`
  *     ROOT/job.paths      where the program of `capstan run` may leave files
  *     ROOT/job.report-*   what each `sync` of `capstan run` has moved
@@ -28,6 +29,7 @@
 
 #define JOB_MARK "job.mark"
 #define JOB_SHARED "job.shared"
+#define JOB_CACHE "job.cache"
 #define JOB_EXPORT "job.export-"
 #define JOB_PATHS "job.paths"
 #define JOB_REPORT "job.report-"
@@ -96,6 +98,18 @@ void job_warn_of_kept(const char *state_file);
  *  @param root_out  PATH_MAX bytes. */
 int job_root_create(const char *scratch, const char *cluster, char *root_out,
                     struct job *job_out);
+
+/** Leave a root, whose job has ended in order, to a later job. It is released all the
+ *  same, so a job that does not take it deletes it. */
+int job_root_leave_cache(const char *root, const struct job *job, uint64_t key);
+
+/** Mark such a root of this user as this job's. @param root_out  PATH_MAX bytes. */
+bool job_root_take_cache(const char *scratch, uint64_t key, char *root_out,
+                         struct job *job_out);
+
+/** Keep sweeps and other jobs off a root, until the descriptor is closed.
+ *  @return -1 if it is missing. */
+int job_root_hold(const char *root);
 
 /** Find a root in which this job's last attempt has left exports unfinished, on
  *  nodes that this attempt has. @param root_out  PATH_MAX bytes. */

@@ -7,8 +7,11 @@
 #include "admin/deploy/job.h"
 
 #include <dirent.h>
+#include <fcntl.h>
+#include <inttypes.h>
 #include <libgen.h>
 #include <stdlib.h>
+#include <sys/file.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -18,7 +21,10 @@
 #include "admin/deploy/slurm.h"
 #include "base/format.h"
 #include "base/own_cluster.h"
+#include "base/textfile.h"
 #include "console/tool.h"
+
+#define ROOT_PREFIX "capstan-job-"
 
 static bool is_earlier_attempt(const struct job *job)
 {
@@ -45,17 +51,31 @@ static void remove_root(const char *root, const struct deploy_shape *shape)
     deploy_remove_rest(root);
 }
 
-static void sweep_root(const char *root, const void *ctx)
+int job_root_hold(const char *root)
+{
+    int fd = open(root, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+
+    if (fd >= 0)
+        flock(fd, LOCK_EX);
+    return fd;
+}
+
+static bool is_own_directory(const char *root)
+{
+    struct stat st;
+
+    return lstat(root, &st) == 0 && S_ISDIR(st.st_mode) &&
+           st.st_uid == geteuid();
+}
+
+static void sweep_held(const char *root)
 {
     struct deploy_shape shape = {.servers = 0};
     enum job_state state;
-    struct stat st;
     struct job job;
 
-    if (lstat(root, &st) != 0 || !S_ISDIR(st.st_mode) ||
-        st.st_uid != geteuid() || !job_read(root, &job) ||
-        !(job.flags & JOB_SCRATCH) || job_has_owner(&job) ||
-        deploy_is_locked(root) ||
+    if (!job_read(root, &job) || !(job.flags & JOB_SCRATCH) ||
+        job_has_owner(&job) || deploy_is_locked(root) ||
         (!(job.flags & JOB_GUEST) && deploy_shape_salvage(root, &shape) < 0))
         return;
     for (unsigned server = 1; server <= shape.servers; server++)
@@ -71,6 +91,16 @@ static void sweep_root(const char *root, const void *ctx)
     job_set_state(root, &job, JOB_RELEASED);
     deploy_default_drop(root);
     remove_root(root, &shape);
+}
+
+static void sweep_root(const char *root, const void *ctx)
+{
+    int fd = is_own_directory(root) ? job_root_hold(root) : -1;
+
+    if (fd < 0)
+        return;
+    sweep_held(root);
+    close(fd);
 }
 
 /* Call `visit` for each entry beside `path` whose name has this prefix. */
@@ -93,7 +123,7 @@ static void visit_beside(const char *path, const char *prefix,
 
 void job_roots_visit(const char *root, job_visit_fn *visit, const void *ctx)
 {
-    visit_beside(root, "capstan-job-", visit, ctx);
+    visit_beside(root, ROOT_PREFIX, visit, ctx);
 }
 
 void job_roots_sweep(const char *root)
@@ -144,7 +174,7 @@ int job_root_create(const char *scratch, const char *cluster, char *root_out,
     if (deploy_root_spell(scratch, above) != 0 ||
         deploy_directory_make(above) != 0)
         return -1;
-    tool_path(root_out, "%s/capstan-job-%u.%u.XXXXXX", above, slurm_job(),
+    tool_path(root_out, "%s/" ROOT_PREFIX "%u.%u.XXXXXX", above, slurm_job(),
               slurm_attempt());
     job_roots_sweep(root_out);
     if (mkdtemp(root_out) == NULL)
@@ -155,6 +185,58 @@ int job_root_create(const char *scratch, const char *cluster, char *root_out,
         return 0;
     deploy_remove_rest(root_out);
     return -1;
+}
+
+int job_root_leave_cache(const char *root, const struct job *job, uint64_t key)
+{
+    deploy_remove_agents(root);
+    return textfile_print(FORMATTED("%s/" JOB_CACHE, root), "%" PRIx64 "\n",
+                          key) == 0
+               ? job_set_state(root, job, JOB_RELEASED)
+               : -1;
+}
+
+struct cache_search {
+    uint64_t key;
+    char *root; /* "": none is found yet */
+    struct job *job;
+};
+
+/* The new mark has a state file of its own, which no sweep of the old job's parts removes. */
+static void take_cache(const char *root, const void *ctx)
+{
+    const struct cache_search *search = ctx;
+    int fd = *search->root == '\0' && is_own_directory(root)
+                 ? job_root_hold(root)
+                 : -1;
+    uint64_t key;
+
+    if (fd < 0)
+        return;
+    if (textfile_scan(FORMATTED("%s/" JOB_CACHE, root), "%" SCNx64, &key) ==
+            1 &&
+        key == search->key && unlink(FORMATTED("%s/" JOB_CACHE, root)) == 0 &&
+        unlink(FORMATTED("%s/" JOB_MARK, root)) == 0 &&
+        job_mark(root, JOB_RUN | JOB_SCRATCH | JOB_CREATOR, search->job) == 0 &&
+        job_set_state(root, search->job, JOB_RUNNING) == 0)
+        tool_path(search->root, "%s", root);
+    close(fd);
+}
+
+bool job_root_take_cache(const char *scratch, uint64_t key, char *root_out,
+                         struct job *job_out)
+{
+    char above[PATH_MAX];
+
+    *root_out = '\0';
+    if (deploy_root_spell(scratch, above) == 0)
+        job_roots_visit(FORMATTED("%s/any", above), take_cache,
+                        &(struct cache_search){key, root_out, job_out});
+    if (*root_out == '\0')
+        return false;
+    warn_of_last_attempt();
+    job_roots_sweep(root_out);
+    return true;
 }
 
 /* True if the cluster needs no node that this attempt lacks. */
@@ -176,11 +258,9 @@ static bool has_same_nodes(const char *root)
 static bool is_unexported(const char *root)
 {
     enum job_state state;
-    struct stat st;
     struct job job;
 
-    if (lstat(root, &st) != 0 || !S_ISDIR(st.st_mode) ||
-        st.st_uid != geteuid() || !job_read(root, &job) ||
+    if (!is_own_directory(root) || !job_read(root, &job) ||
         !is_earlier_attempt(&job) || job.attempt + 1 != slurm_attempt())
         return false;
     state = job_get_state(root, &job);
@@ -191,19 +271,18 @@ static bool is_unexported(const char *root)
 bool job_root_find_unexported(const char *scratch, char *root_out)
 {
     const struct dirent *entry;
-    char above[PATH_MAX], prefix[48];
+    char above[PATH_MAX];
     bool is_found = false;
     DIR *dir;
 
     if (slurm_attempt() == 0 || deploy_root_spell(scratch, above) != 0 ||
         (dir = opendir(above)) == NULL)
         return false;
-    snprintf(prefix, sizeof(prefix), "capstan-job-%u.%u.", slurm_job(),
-             slurm_attempt() - 1);
     while (!is_found && (entry = readdir(dir)) != NULL) {
         tool_path(root_out, "%s/%s", above, entry->d_name);
-        is_found = strncmp(entry->d_name, prefix, strlen(prefix)) == 0 &&
-                   is_unexported(root_out);
+        is_found =
+            strncmp(entry->d_name, ROOT_PREFIX, strlen(ROOT_PREFIX)) == 0 &&
+            is_unexported(root_out);
     }
     closedir(dir);
     return is_found;

@@ -108,8 +108,7 @@ int deploy_remove_server(const char *root, unsigned server, unsigned targets)
     return 0;
 }
 
-/* Delete the files of movers and watchers. One that still runs ends then. */
-static void remove_agents(const char *root)
+void deploy_remove_agents(const char *root)
 {
     const struct dirent *entry;
     DIR *dir = opendir(root);
@@ -117,6 +116,7 @@ static void remove_agents(const char *root)
     while (dir != NULL && (entry = readdir(dir)) != NULL)
         if (fnmatch(JOB_EXPORT "*", entry->d_name, 0) == 0 ||
             strcmp(entry->d_name, JOB_PATHS) == 0 ||
+            strcmp(entry->d_name, JOB_CACHE) == 0 ||
             fnmatch(JOB_REPORT "*", entry->d_name, 0) == 0 ||
             fnmatch("sync-watch.??????", entry->d_name, 0) == 0 ||
             (strncmp(entry->d_name, "mover-", 6) == 0 &&
@@ -135,7 +135,7 @@ void deploy_remove_rest(const char *root)
         "secret",           "hosts",     "cluster.yaml", JOB_SHARED,
         JOB_MARK,           "lock"};
 
-    remove_agents(root);
+    deploy_remove_agents(root);
     remove_tree(FORMATTED("%s/secret" HTTP_TLS_SUFFIX, root));
     for (size_t i = 0; i < sizeof(files) / sizeof(files[0]); i++)
         unlink(FORMATTED("%s/%s", root, files[i]));

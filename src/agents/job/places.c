@@ -15,6 +15,7 @@
 #include "base/format.h"
 #include "base/mountinfo.h"
 #include "console/tool.h"
+#include "repository/tier/origin.h"
 
 /* As `realpath -m`: the end of the path need not exist.
  * @param real_out  PATH_MAX bytes. */
@@ -47,6 +48,16 @@ static int canonicalize(const char *path, bool follows_links, char *real_out)
 static int resolve(const char *path, char *real_out)
 {
     return canonicalize(path, true, real_out);
+}
+
+int run_name_output(struct run_path *path)
+{
+    char real[PATH_MAX];
+
+    if (path->repository[0] == '/' && resolve(path->repository, real) != 0)
+        return -1;
+    return origin_repository_name(
+        path->repository[0] == '/' ? real : path->repository, path->origin);
 }
 
 int run_spell_inside(const char *directory, char *inside_out)
@@ -94,14 +105,10 @@ static int leave_out(struct run_path *outer, const char *below)
 static int place_own_path(const struct run *run, struct run_path *path)
 {
     char inside[PATH_MAX];
-    struct stat st;
 
     if (resolve(path->typed, path->repository) != 0 ||
         canonicalize(path->typed, run->mount == NULL, inside) != 0)
         return -1;
-    if (path->is_output && stat(path->repository, &st) == 0 &&
-        !S_ISDIR(st.st_mode))
-        return tool_fail(path->typed, "--out takes a directory");
     tool_path(path->inside, "capstan:%s", inside);
     return 0;
 }
@@ -159,6 +166,16 @@ static int check_outside(struct place inner, struct place outer)
                      inner.option, outer.option, outer.path);
 }
 
+static int check_directory(const struct run_path *path)
+{
+    struct stat st;
+
+    if (stat(path->repository, &st) != 0 || S_ISDIR(st.st_mode))
+        return 0;
+    return tool_fail(path->typed != NULL ? path->typed : path->repository,
+                     "is a file, but --out takes a directory for the results");
+}
+
 int run_check_places(const struct run *run)
 {
     const struct place mount = {"--mount", run->mount},
@@ -172,6 +189,13 @@ int run_check_places(const struct run *run)
                               : "--in",
             path->repository[0] == '/' ? path->repository : NULL};
 
+        if (path->is_output && run->keeps_cache &&
+            strcmp(path->inside, "capstan:/") == 0)
+            return tool_fail("--keep-cache",
+                             "needs a directory for each --out, such as =/run");
+        if (path->is_output && repository.path != NULL &&
+            check_directory(path) != 0)
+            return -1;
         for (unsigned i = 0; i < run->npaths; i++)
             if (check_overlap(path, &run->paths[i]) != 0)
                 return -1;

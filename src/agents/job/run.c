@@ -2,7 +2,8 @@
 /*
  *  1. Rescue what the last attempt has left on these nodes.
  *  2. Make a root of this attempt's own, and start the servers. A guest of a
- *     shared cluster has a root too, for its exports.
+ *     shared cluster has a root too, for its exports. With --keep-cache, the root may
+ *     be an earlier job's (warm.c).
  *  3. Start the mounts, movers and views, and bring the paths in (stage.c).
  *  4. Run the program, prefetch behind it, and warn it in time for Slurm's limit.
  *  5. Wait for the watchers' last pass, look for strays (strays.c), and report.
@@ -27,6 +28,7 @@
 #include "agents/job/supervise.h"
 #include "base/clock.h"
 #include "base/env.h"
+#include "base/shell.h"
 #include "console/tool.h"
 
 #define SELF "/proc/self/exe"
@@ -113,6 +115,34 @@ static int start_cluster(const struct run *run)
     return run_is_guest(run) ? 0 : run_command(words);
 }
 
+static void stop_guard(struct run *run)
+{
+    if (run->guard > 0 && waitpid(run->guard, NULL, WNOHANG) == 0) {
+        kill(run->guard, SIGKILL);
+        waitpid(run->guard, NULL, 0);
+    }
+}
+
+/* Start the cluster that an earlier job has left. @return false: there is none any more. */
+static bool start_cache(struct run *run)
+{
+    if (!run->keeps_cache ||
+        !job_root_take_cache(run->scratch, run_cache_key(run), run->root,
+                             &run->job))
+        return false;
+    if (start_guard(run) == 0 && start_cluster(run) == 0 &&
+        run_cache_open(run) == 0)
+        return true;
+    tool_error(run->root,
+               "this cache cannot be used, so the job starts without it");
+    supervise_down(run->root, &run->job, true);
+    stop_guard(run);
+    if (run->guard > 0)
+        close(run->guard_fd);
+    run->guard = 0;
+    return false;
+}
+
 static int start_children(struct run *run)
 {
     char byte;
@@ -132,31 +162,38 @@ bool run_announces(const struct run *run)
     return run_has_outputs(run) && env_switch(ENV_ANNOUNCE, true);
 }
 
-static int stage(struct run *run)
+static int stage(struct run *run, int (*step)(struct run *run))
 {
     uint64_t start_ns = tool_now_ns();
-    int rc = run_stage(run);
+    int rc = step(run);
 
-    run->staging_ms = ms_since(start_ns);
+    run->staging_ms += ms_since(start_ns);
     return rc;
 }
 
 /* A mount may fail, so it precedes a long copy. But a view shows directories that
- * staging makes. */
+ * staging makes, and movers need the outputs' directories. */
 static int stage_and_serve(struct run *run)
 {
-    if (!run_has_view(run))
-        return run_services_start(run) == 0 ? stage(run) : -1;
-    tool_path(run->view, "%s" VIEW_SUFFIX, run->root);
-    return stage(run) == 0 ? run_services_start(run) : -1;
+    bool is_late = run_has_view(run), is_early = !is_late && run_is_guest(run);
+
+    if (is_late)
+        tool_path(run->view, "%s" VIEW_SUFFIX, run->root);
+    if ((is_early && run_services_start(run) != 0) ||
+        stage(run, run_stage_outputs) != 0 ||
+        (!is_early && !is_late && run_services_start(run) != 0) ||
+        stage(run, run_stage_inputs) != 0)
+        return -1;
+    return is_late ? run_services_start(run) : 0;
 }
 
 static int prepare(struct run *run)
 {
     struct hosts hosts = {0};
 
-    if (program_pending_signal() != 0 || start_guard(run) != 0 ||
-        start_cluster(run) != 0 || hosts_read(run->root, &hosts) < 0)
+    if (program_pending_signal() != 0 ||
+        (!run->is_warm && (start_guard(run) != 0 || start_cluster(run) != 0)) ||
+        hosts_read(run->root, &hosts) < 0)
         return -1;
     run->program.is_one_host =
         run_is_guest(run) ? run->hosts == NULL : hosts.count <= 1;
@@ -286,16 +323,20 @@ static void clean_up(struct run *run, bool is_purge)
 
     enter(run, is_purge ? RUN_PURGING : RUN_KEEPING);
     tool_path(file, "%s/" HOSTS_MAP_WORD, run->root);
-    if (run_is_guest(run) || access(file, F_OK) == 0) {
+    if (run->keeps_cache && run->is_exported &&
+        supervise_keep_cache(run->root, &run->job, run_cache_key(run)) == 0) {
+        tool_error(run->root,
+                   "stays as a cache, until a job of yours that cannot use it "
+                   "runs there. To free it "
+                   "now, run `capstan down --purge --root %s`",
+                   SHELL_WORD(run->root));
+    } else if (run_is_guest(run) || access(file, F_OK) == 0) {
         is_down = supervise_down(run->root, &run->job, is_purge) == 0;
     } else if (is_purge) {
         job_set_state(run->root, &run->job, JOB_RELEASED);
         deploy_remove_rest(run->root);
     }
-    if (run->guard > 0 && waitpid(run->guard, NULL, WNOHANG) == 0) {
-        kill(run->guard, SIGKILL);
-        waitpid(run->guard, NULL, 0);
-    }
+    stop_guard(run);
     run_services_end(run, is_down);
 }
 
@@ -357,7 +398,8 @@ int run_job(struct run *run)
     program_catch_signals();
     run_warn_of_scratch(run);
     rescue_last_attempt(run);
-    if (job_root_create(run->scratch, run_is_guest(run) ? run->cluster : NULL,
+    if (!(run->is_warm = start_cache(run)) &&
+        job_root_create(run->scratch, run_is_guest(run) ? run->cluster : NULL,
                         run->root, &run->job) != 0)
         return RUN_FAILED;
     if (prepare(run) != 0)

@@ -49,7 +49,8 @@ struct run_path {
     char inside[PATH_MAX]; /* with "capstan:" */
     const char *typed;     /* DIR, if it keeps its own path; else NULL */
     bool is_output, is_import;
-    char origin[CAPSTAN_REPOSITORY_MAX]; /* an import's name among movers */
+    char origin
+        [CAPSTAN_REPOSITORY_MAX]; /* its name among movers; "": it has none */
     struct patterns patterns;
     const char *pattern_words[RUN_PATTERNS_MAX]; /* the same, as options */
     unsigned npattern_words;
@@ -114,6 +115,7 @@ struct run {
     bool copies_links; /* also below an import that keeps its path */
     bool is_deleting;
     bool is_requeueing;
+    bool keeps_cache;
     bool is_json;
     uint64_t warn_sec; /* before the time limit; 0: never */
     int warn_signal;
@@ -134,6 +136,7 @@ struct run {
     uint64_t program_ms;
     uint64_t staging_ms, export_ms; /* waits for the repositories */
     bool has_rescued;               /* the last attempt's results */
+    bool is_warm;                   /* its cluster is an earlier job's */
     bool is_exported;
     struct run_files discarded, strays;
 };
@@ -241,11 +244,28 @@ bool run_view_report(const struct run *run);
 
 /* --- stage.c --- */
 
-/** Bring all paths in, and start the watchers. @return 0 or -1. */
-int run_stage(const struct run *run);
+/** Bring the outputs in, and start their watchers. @return 0 or -1. */
+int run_stage_outputs(struct run *run);
+
+/** Bring the other paths in. @return 0 or -1. */
+int run_stage_inputs(struct run *run);
 
 /** Note in a shared cluster that the directories of the --outs have all results. */
 void run_stage_mark_exported(const struct run *run);
+
+/* --- warm.c --- */
+
+/** What a job and a cache must have in common: release, hosts and the cluster's options. */
+uint64_t run_cache_key(const struct run *run);
+
+/** Set the names of the last job aside. @return 0 or -1. */
+int run_cache_open(const struct run *run);
+
+/** Give a staged path the bytes that a warm cluster has. @return 0 or -1. */
+int run_cache_reuse(const struct run *run, const struct run_path *path);
+
+/** Remove the rest of the last job's files. @return 0 or -1. */
+int run_cache_close(const struct run *run);
 
 /* --- services_start.c --- */
 
@@ -297,7 +317,7 @@ run_child_fn run_strays_find;
  *  @return true if it is kept. */
 bool run_strays_hold(const char *root, const struct job *job);
 
-/** Copy those files to a private directory in the working directory.
+/** Start a rescue's movers, and copy those files to a private directory in the working one.
  *  @return 0, also if there are none; or -1. */
 int run_strays_save(const char *root);
 
@@ -319,6 +339,9 @@ int run_spell_inside(const char *directory, char *inside_out);
 /** Give each directory that keeps its own path a repository and a path in the cluster.
  *  @return 0 or -1. */
 int run_place_own_paths(struct run *run);
+
+/** Set the `origin` of an --out, whose directory may be yet to come. @return 0 or -1. */
+int run_name_output(struct run_path *path);
 
 /** Refuse an --out that holds another path. Refuse a mount, scratch directory or
  *  repository that would hide or hold another one. @return 0 or -1. */

@@ -47,7 +47,7 @@ static void write_script(struct agent *agent, const struct run *run,
     if (run->mount != NULL)
         write_option(script, "--mount", run->mount_point);
     for (unsigned i = 0; is_fetcher && i < run->npaths; i++)
-        if (run->paths[i].is_import)
+        if (*run->paths[i].origin != '\0')
             write_option(script,
                          run->paths[i].is_import ? "--import" : "--mover",
                          run->paths[i].origin);
@@ -142,9 +142,15 @@ static int count_fetchers(const struct run *run, const struct agent *agents,
         fetchers += bits != 0;
     }
     for (unsigned i = 0; i < run->npaths; i++) {
-        if (!run->paths[i].is_import)
+        if (*run->paths[i].origin == '\0')
             continue;
-        if (!(served & 1))
+        /* This host exports, and so sees an --out. */
+        if (!(served & 1) && run->paths[i].is_output &&
+            run_command(PROCESS_WORDS("capstan", "mover", "--background",
+                                      "--root", run->root,
+                                      run->paths[i].origin)) != 0)
+            return -1;
+        if (!(served & 1) && run->paths[i].is_import)
             return tool_fail(run->paths[i].repository,
                              "no node can enter this directory, so none could "
                              "fetch its files; --in copies from this host");
@@ -191,7 +197,8 @@ int run_services_start(struct run *run)
 {
     int fetchers;
 
-    if (run->mount == NULL && !run_has_imports(run) && !run_has_view(run))
+    if (run->mount == NULL && !run_has_imports(run) && !run_has_view(run) &&
+        (run_is_guest(run) || !run_has_outputs(run)))
         return 0;
     if ((run->mount != NULL &&
          deploy_root_spell(run->mount, run->mount_point) != 0) ||

@@ -5,9 +5,10 @@
  *  1. On a shared cluster, tie each path to its repository. Empty an --out that keeps
  *     its path, if the last job has exported all of it: people may have changed the
  *     directory since.
- *  2. Copy earlier outputs in, and start their watchers. Outputs come first, so
- *     that a wrong one is refused before a long copy.
- *  3. Refuse inputs that cannot fit, by a dry run.
+ *  2. Make the names of earlier outputs, and start their watchers. Outputs come first,
+ *     so that a wrong one is refused before a long copy. A shared cluster gets the
+ *     bytes too, since its files must stay readable when the job's movers have ended.
+ *  3. Refuse inputs that cannot fit, by a dry run. A warm cache would hide the room.
  *  4. Make the names of the imports, and copy the inputs.
  *
  * Possible failure modes are: those of `capstan sync` and `import`, which say so.
@@ -77,13 +78,19 @@ static int sync_path(const struct run *run, unsigned index, bool is_export)
 {
     const struct run_path *path = &run->paths[index];
     struct words words = begin(run, path, "sync");
+    bool is_on_demand = path->is_output && !run_is_guest(run);
     char report[PATH_MAX];
 
     if (path->is_output && path->repository[0] == '/' &&
         access(path->repository, W_OK) != 0 && errno != ENOENT)
         return tool_fail(path->repository, "cannot export to it: %m");
     run_report_file(run, index, is_export, report);
-    add_hosts(&words, run);
+    if (is_on_demand)
+        add(&words, "--on-demand");
+    if (is_export && run->keeps_cache)
+        add(&words, "--keep-cache");
+    if (!is_on_demand || is_export)
+        add_hosts(&words, run);
     add(&words, "--progress");
     add(&words, "--report");
     add(&words, report);
@@ -374,23 +381,34 @@ static void tell_place(const struct run_path *path)
                    inside, basename(path->repository));
 }
 
-int run_stage(const struct run *run)
+int run_stage_outputs(struct run *run)
 {
-    const struct run_path *paths = run->paths;
+    struct run_path *paths = run->paths;
     int rc = for_own_outputs(run, remove_exported) == 0 ? claim_paths(run) : -1;
 
     for (unsigned i = 0; rc == 0 && i < run->npaths; i++) {
         if (!paths[i].is_output)
             continue;
         job_roots_visit(run->root, warn_of_orphan, paths[i].repository);
-        if ((rc = sync_path(run, i, false)) == 0)
+        if ((rc = sync_path(run, i, false)) == 0 && !run_is_guest(run))
+            rc = run_name_output(&paths[i]);
+        if (rc == 0 && (rc = run_cache_reuse(run, &paths[i])) == 0)
             rc = sync_path(run, i, true);
     }
-    if (rc == 0)
-        rc = check_room(run);
+    return rc;
+}
+
+int run_stage_inputs(struct run *run)
+{
+    const struct run_path *paths = run->paths;
+    int rc = run->is_warm ? 0 : check_room(run);
+
     for (unsigned i = 0; rc == 0 && i < run->npaths; i++)
-        if (paths[i].is_import && (rc = import_path(run, &paths[i])) == 0)
+        if (paths[i].is_import && (rc = import_path(run, &paths[i])) == 0 &&
+            (rc = run_cache_reuse(run, &paths[i])) == 0)
             rc = claim_paths(run);
+    if (rc == 0)
+        rc = run_cache_close(run);
     for (unsigned i = 0; rc == 0 && i < run->npaths; i++)
         if (is_copied_input(&paths[i])) {
             tell_place(&paths[i]);

@@ -6,6 +6,7 @@
  *
  * ROOT/job.paths has the program's start time and then the places, each with a letter
  * before it and a NUL behind. Below an --import, a stray is a file without an origin.
+ * It also names the repositories of the --outs, from which a rescue may have to fetch.
  *
  * Possible failure modes are: a part of the cluster cannot be listed. That counts as
  * a stray, since it may hide one.
@@ -19,6 +20,7 @@
 #include <unistd.h>
 
 #include "admin/deploy/deploy.h"
+#include "agents/job/supervise.h"
 #include "base/clock.h"
 #include "base/format.h"
 #include "console/tool.h"
@@ -26,11 +28,11 @@
 #include "transfer/fs/directory.h"
 #include "transfer/fs/walk.h"
 
-enum : char { ALLOWED = 'a', IMPORTED = 'i' };
+enum : char { ALLOWED = 'a', IMPORTED = 'i', REPOSITORY = 'r' };
 
 constexpr uint64_t COUNT_NS = 3 * NS_PER_SEC;  /* from the first stray on */
 constexpr int64_t SKEW_NS = 3600 * NS_PER_SEC; /* between the nodes' clocks */
-constexpr size_t PLACES_MAX = (RUN_PATHS_MAX + 2) * (PATH_MAX + 2);
+constexpr size_t PLACES_MAX = (2 * RUN_PATHS_MAX + 2) * (PATH_MAX + 2);
 
 struct search {
     char *places;
@@ -52,6 +54,8 @@ static void write_place(FILE *file, const struct run_path *path)
 
     fprintf(file, "%c%s%s%c", path->is_import ? IMPORTED : ALLOWED, inside,
             is_one ? basename(path->repository) : "", 0);
+    if (path->is_output)
+        fprintf(file, "%c%s%c", REPOSITORY, path->origin, 0);
 }
 
 int run_strays_prepare(const struct run *run)
@@ -273,6 +277,16 @@ static int save_all(struct search *search, const char *directory)
     return rc;
 }
 
+/* A file that the program has moved out of its --out may be absent. */
+static void start_movers(const char *root, const struct search *search)
+{
+    for (const char *place = search->places;
+         place < search->places + search->length; place += strlen(place) + 1)
+        if (*place == REPOSITORY)
+            supervise_command(PROCESS_WORDS("capstan", "mover", "--background",
+                                            "--root", root, place + 1));
+}
+
 int run_strays_save(const char *root)
 {
     struct search search = {.places = NULL};
@@ -280,6 +294,7 @@ int run_strays_save(const char *root)
     int rc;
 
     find(root, &search);
+    start_movers(root, &search);
     if (!run_has_files(&search.found))
         rc = 0;
     else if (search.session == NULL ||

@@ -96,6 +96,14 @@ int supervise_down(const char *root, const struct job *job, bool is_exported)
     return rc;
 }
 
+int supervise_keep_cache(const char *root, const struct job *job, uint64_t key)
+{
+    return can_reach_hosts(root) && supervise_command(PROCESS_WORDS(
+                                        "capstan", "down", "--root", root)) == 0
+               ? job_root_leave_cache(root, job, key)
+               : -1;
+}
+
 /* The job's end on the host of its owner, which is gone. */
 static enum job_state lead(const char *root, const struct job *job)
 {

@@ -51,6 +51,10 @@ int supervise_finish_exports(const char *root, const struct job *job);
  *  @return 0; 1: the parts will do that once this process has ended; -1. */
 int supervise_down(const char *root, const struct job *job, bool is_exported);
 
+/** Stop an exported cluster, and leave it for job_root_take_cache().
+ *  @return 0, or -1: supervise_down() must follow. */
+int supervise_keep_cache(const char *root, const struct job *job, uint64_t key);
+
 /** Run `capstan ARGV[1]...` without output, out of the terminal's reach.
  *  @return 0 or -1. */
 int supervise_command(const char *const *argv);

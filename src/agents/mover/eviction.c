@@ -127,6 +127,7 @@ static int measure(struct eviction *eviction, struct capstan_session *session)
     pthread_mutex_unlock(&eviction->lock);
     if (measure_devices(session, &devices) != 0)
         return -1;
+    eviction->is_lacking = devices.lacking > 0;
     pthread_mutex_lock(&eviction->lock);
     eviction->is_pressed =
         devices.lacking > 0 && devices.lacking <= less(ours, eviction->pinned);
@@ -419,7 +420,7 @@ int eviction_tend(struct eviction *eviction, struct capstan_session *session)
     eviction->measured_ns = now_ns;
     if (measure(eviction, session) != 0)
         return -1;
-    if (is_waited_for || (eviction->is_pressed && since_ns >= NS_PER_SEC / 5))
+    if (is_waited_for || (eviction->is_lacking && since_ns >= NS_PER_SEC / 5))
         return make_room(eviction, session, true);
     if (since_ns < 4 * eviction->survey_took_ns)
         return 0;
@@ -499,9 +500,12 @@ int eviction_enter(struct eviction *eviction,
         uint64_t used =
             eviction->present + eviction->arrived + eviction->incoming;
         uint64_t now_ns = tool_now_ns(), rounds = eviction->rounds - first;
+        /* A job's export makes room for a fetch only when a target is full. */
+        bool may_try = eviction->options->is_of_job && is_awaited &&
+                       !is_refused && rounds >= 2;
 
-        if (used + bytes + (is_awaited ? 0 : eviction->awaited) <=
-                eviction->space &&
+        if ((may_try || used + bytes + (is_awaited ? 0 : eviction->awaited) <=
+                            eviction->space) &&
             (!is_refused || rounds >= 2)) {
             eviction->incoming += bytes;
             rc = 0;

@@ -40,6 +40,7 @@ struct eviction {
         survey_took_ns;    /* eviction_tend()'s own */
     bool has_told_of_cold; /* likewise */
     bool has_told_of_copy; /* likewise */
+    bool is_lacking;       /* likewise: writers wait */
     uint64_t absent;       /* likewise: bytes, at the last survey */
     /* Likewise. Files last read before stale_ns are stale. The period after it began
      * at period_ns, when all movers had passed period_bytes. Times are the wall's. */

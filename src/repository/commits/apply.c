@@ -38,24 +38,6 @@ struct apply {
     char link[PATH_MAX]; /* the target of the last link that was looked at */
 };
 
-int commits_copy_object(struct fs *repo, const struct fs_entry *from,
-                        const char *to)
-{
-    struct copier copier = {.to = repo, .is_forced = true};
-    struct copy copy = {.from = *from, .to = to};
-    int rc = fs_s3_copy(repo, from, to);
-
-    /* A store that cannot copy by itself gets the bytes from here. */
-    if ((rc != -EIO && rc != -EPROTO) ||
-        (copier.from = fs_s3_clone(repo)) == NULL)
-        return rc;
-    if ((rc = copy_file(&copier, &copy)) != 0 && copier.failed != repo)
-        memcpy(repo->error, copier.failed->error, sizeof(repo->error));
-    fs_close(copier.from);
-    copier_fini(&copier);
-    return rc;
-}
-
 static int check(struct fs *repo, int result, const char *key)
 {
     return result == 0 ? 0 : fs_fail(repo, -errno, key, "%m");
@@ -158,7 +140,7 @@ static int move(struct fs *repo, const char *from, const char *to)
 int commits_move(struct fs *repo, const struct fs_entry *from, const char *to,
                  uint32_t mode)
 {
-    int rc = repo->ops->is_flat ? commits_copy_object(repo, from, to)
+    int rc = repo->ops->is_flat ? copy_within_s3(repo, from, to)
                                 : check_above(repo, to, mode);
 
     return rc != 0              ? rc
@@ -185,7 +167,7 @@ static int keep(struct apply *apply, const struct fs_entry *found, uint64_t id)
     if (found->type != FS_FILE)
         return 0;
     if (repo->ops->is_flat)
-        return commits_copy_object(repo, found, key);
+        return copy_within_s3(repo, found, key);
     /* A file may be private only by its directory. Where that shuts a colleague
      * out, the commit before cannot be kept. */
     if (!apply->has_kept &&

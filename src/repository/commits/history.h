@@ -7,6 +7,7 @@
  *     WRITER.intent   what an export under way changes in the plain tree
  *     kept/ID         replaced and deleted files, while a manifest lists them
  *     removed/7/KEY   files that commit 7 has removed without --delete; they stay
+ *     held-WRITER/    origins that a cluster still needs: transfer/copy/held.h
  *     aside/7/KEY     others' files that were in the way of commit 7; they stay
  *
  * A commit stands once its manifest exists. Until then, in a directory, new files
@@ -128,10 +129,6 @@ int commits_move(struct fs *repo, const struct fs_entry *from, const char *to,
 /** Make a directory among the records. It gets the mode of the repository's top,
  *  so that a team can share it, but only the bits of `allowed`. */
 int commits_make_directory(struct fs *repo, const char *key, uint32_t allowed);
-
-/** Copy an object of S3 to another key of its repository. */
-int commits_copy_object(struct fs *repo, const struct fs_entry *from,
-                        const char *to);
 
 /** True if a file is its committed version with at most this tail of an intent, and
  *  so no edit. */

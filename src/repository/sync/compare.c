@@ -750,11 +750,13 @@ static int compare_files(struct comparison *c)
                        !(c->marks.is_killed && is_table(c->inside.key));
     c->item->is_crowded = c->marks.is_crowded;
     c->item->lacks_acl = c->is_export && c->marks.lacks_acl;
-    if (rc == 0 && !is_inside_as_recorded(c))
+    if (rc == 0 && (!is_inside_as_recorded(c) || c->sync->options.is_on_demand))
         rc = capstan_tier_stat(c->worker->session, c->inside.ino, &tier);
     if (rc != 0 && rc != -EACCES && rc != -ENOENT && rc != -ESTALE)
         return pass_fail_inside(c->worker, c->inside.key, rc);
-    if (rc == 0 && tier.has_origin && origin_is_import(&tier.origin))
+    /* Under a soft seal, a file that is here is an ordinary one. */
+    if (rc == 0 && tier.has_origin && origin_is_import(&tier.origin) &&
+        (!tier.is_soft || tier.state == CAPSTAN_ABSENT))
         match = match_origin(c, &tier.origin);
     if (match == ORIGIN_OLDER && is_origin_behind_links(c, &tier.origin)) {
         c->item->state =

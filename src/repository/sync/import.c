@@ -49,7 +49,8 @@ struct arrival {
     struct archive_name *name;        /* NULL: it is of no archive */
     const struct sync_rights *rights; /* NULL: those of a new file */
     struct capstan_origin origin;
-    uint64_t ino; /* not 0: of its hard link; then its own */
+    uint32_t softness; /* CAPSTAN_IMPORT_SOFT, or 0 */
+    uint64_t ino;      /* not 0: of its hard link; then its own */
 };
 
 /*
@@ -90,8 +91,8 @@ static int make_name(struct arrival *file, const char *path)
         entry->mode == 0 || (file->name && file->name->is_described);
     uint32_t mode = file->rights != NULL ? 0600 : entry->mode;
     const struct capstan_import import = {
-        mode | (is_exact ? CAPSTAN_MODE_EXACT : 0), entry->size,
-        entry->mtime_ns, &file->origin};
+        mode | file->softness | (is_exact ? CAPSTAN_MODE_EXACT : 0),
+        entry->size, entry->mtime_ns, &file->origin};
     struct capstan_stat st = {0};
     char name[256];
     uint64_t dir;
@@ -156,8 +157,10 @@ static int make_file(struct sync *sync, struct arrival *file)
              : replace(file, temporary, path);
     if (rc != 0 && rc != -EEXIST) /* a user or another import was quicker */
         return fail(sync, file, rc);
-    progress_add(&sync->progress, 1);
-    sync_count(sync, rc == 0 ? SYNC_COPIED : SYNC_UNCHANGED, &item->entry);
+    progress_add(&sync->progress, file->softness != 0 ? item->entry.size : 1);
+    sync_count(sync, rc == 0 ? SYNC_COPIED : SYNC_UNCHANGED,
+               file->softness != 0 ? &(struct fs_entry){.key = ""}
+                                   : &item->entry);
     return 0;
 }
 
@@ -353,6 +356,22 @@ static int make(struct sync *sync, struct capstan_session *session,
     rc = make_file(sync, &file);
     first->ino = rc == 0 ? file.ino : first->ino;
     pthread_mutex_unlock(lock_of(import, first));
+    return rc;
+}
+
+int import_output(struct worker *worker, const struct item *item,
+                  const struct sync_rights *rights, uint64_t *ino_out)
+{
+    struct arrival file = {worker->session, worker->to, item, .rights = rights,
+                           .softness = CAPSTAN_IMPORT_SOFT};
+    int rc = find_origin(worker->pass->sync, &file);
+
+    memccpy(file.origin.repository, worker->pass->outside, 0,
+            CAPSTAN_REPOSITORY_MAX);
+    file.origin.has_crc = item->committed != NULL && item->committed->has_crc;
+    file.origin.crc = file.origin.has_crc ? item->committed->crc : 0;
+    rc = rc == 0 ? make_file(worker->pass->sync, &file) : rc;
+    *ino_out = file.ino;
     return rc;
 }
 

@@ -11,7 +11,7 @@
 #ifndef CAPSTAN_REPOSITORY_SYNC_IMPORT_H
 #define CAPSTAN_REPOSITORY_SYNC_IMPORT_H
 
-#include "repository/sync/sync.h"
+#include "repository/sync/pass.h"
 
 struct import_options {
     struct sync_options
@@ -24,5 +24,10 @@ struct import_options {
 /** Import, and print the summary. @return the exit status. */
 int import_run(const struct import_options *options,
                struct sync_counts *counts_out);
+
+/** Make an item's file absent, under a soft seal, for sync --on-demand. Count it.
+ *  @param ino_out  0 if somebody else has taken the name. @return 0 or -1. */
+int import_output(struct worker *worker, const struct item *item,
+                  const struct sync_rights *rights, uint64_t *ino_out);
 
 #endif

@@ -87,6 +87,7 @@ struct item {
     bool is_spoiled;    /* it changed during its export */
     bool is_compared;   /* by this export */
     bool has_copy;      /* after its export: the repository has this name */
+    bool has_origin;    /* it had one under a soft seal when it was exported */
     bool is_conflict;
     /* Its name was away at an earlier cut, so --delete may have taken its copy. */
     bool is_arrived;

@@ -59,7 +59,9 @@ static struct worker worker_of(struct pass *pass,
             .to = to,
             .progress = &sync->progress,
             .guard = {.index = sync->import == NULL ? &pass->origins : NULL,
-                      .session = session},
+                      .session = session,
+                      .repo = sync->evictor != NULL ? to : NULL,
+                      .writer = sync->writer},
             .is_summing = true,
             .is_forced = sync->options.is_overwriting,
             .announce = transfer_tell_loss,
@@ -498,7 +500,8 @@ int pass_begin(struct pass *pass, struct sync *sync, struct inventory *source)
     sync->failures_in_a_row = 0;
     sync->failed_before = sync->counts.failed;
     if (!sync->to->ops->is_flat && sync->import == NULL &&
-        !sync->is_committing && !sync->report.is_aside)
+        !sync->is_committing && !sync->report.is_aside &&
+        !sync->options.is_on_demand)
         sync->to->hidden = &pass->hidden;
     if (list_destination(pass) != 0) {
         pass_end(pass);

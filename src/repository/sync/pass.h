@@ -157,6 +157,9 @@ void transfer_init(struct transfer *transfer, struct item *item);
  *  @return 0, or the failure's code. */
 int transfer_stage(struct worker *worker, struct transfer *transfer);
 
+/** True if --on-demand leaves an item's bytes in the repository. */
+bool transfer_is_absent(const struct sync *sync, const struct item *item);
+
 /** Write the sync record of a copy that the caller has made. @return 0 or -1. */
 int transfer_record(struct worker *worker, struct transfer *transfer);
 

@@ -41,6 +41,7 @@ static uint64_t weigh(const struct sync *sync, const void *job)
     if (sync->from->ops->is_flat || sync->to->ops->is_flat ||
         sync->options.is_dry || item->held != NULL || sync->import != NULL ||
         item->entry.type != FS_FILE || item->is_crowded ||
+        transfer_is_absent(sync, item) ||
         (item->there != NULL && item->there->entry.type != FS_FILE))
         return POOL_ALONE;
     return item->entry.size;

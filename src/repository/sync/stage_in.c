@@ -418,6 +418,7 @@ int stage_in_list(struct sync *sync, struct inventory *source)
         if (load(sync) != 0)
             return -1;
         newest = sync->staging->commits.newest;
+        sync->committed_ns = records.mtime_ns;
     }
     for (unsigned i = 0; i < LIST_TRIES; i++) {
         if (pass_list(sync, source) != 0)

@@ -35,7 +35,7 @@ struct sync_options {
     bool is_from_cluster;
     bool is_dry, is_json, is_deleting, is_verifying, is_anonymous, is_watching;
     bool is_following, is_updating, is_overwriting, may_miss;
-    bool has_all_hosts, is_helper, shows_progress;
+    bool has_all_hosts, is_helper, shows_progress, is_on_demand;
     struct fs_s3_options s3;
 };
 
@@ -119,6 +119,9 @@ struct sync_report {
 struct sync {
     struct sync_options options;
     const struct sync_importer *import; /* NULL: files are copied */
+    struct watch_evictor *evictor;      /* of --watch --on-demand */
+    uint64_t writer;                    /* of its commits */
+    int64_t committed_ns; /* when the source's records last changed */
     struct capstan_session *session;
     struct fs *from, *to; /* a `from` that is set beforehand is borrowed */
     struct fs_options how;

@@ -11,9 +11,10 @@
 
 #include "base/clock.h"
 #include "transfer/fs/batch.h"
-#include "repository/sync/pass.h"
+#include "repository/sync/import.h"
 
 #define TICK_NS 20000000 /* of file systems whose times have fractions */
+#define LOG_AGE_NS INT64_C(600000000000)
 
 /* Wait until the clock tick of a file's mtime is over: a write in that tick
  * would not change the mtime. */
@@ -321,9 +322,43 @@ static bool is_growing(struct fs *repo, const struct fs_entry *listed)
            now.ino == listed->ino && now.size > listed->size;
 }
 
+/* A small young file of no commit may be a log that Slurm still writes. */
+bool transfer_is_absent(const struct sync *sync, const struct item *item)
+{
+    const struct fs_entry *entry = &item->entry;
+
+    return sync->options.is_on_demand && !sync->options.is_from_cluster &&
+           sync->only == NULL && entry->type == FS_FILE && entry->size > 0 &&
+           !entry->is_prefix && item->stored == NULL &&
+           (entry->mode & (entry->uid == geteuid() ? S_IRUSR : S_IROTH)) &&
+           (item->committed != NULL || entry->size > BATCH_FILE_MAX ||
+            entry->mtime_ns < (int64_t)clock_wall(clock_real()) - LOG_AGE_NS);
+}
+
+/* In place of a copy, check a file that somebody has touched since the last export. Or
+ * get an object's own time. */
+static int stage_absent(struct worker *worker, struct transfer *transfer)
+{
+    struct fs_entry from = transfer->copy.from,
+                    *listed = &transfer->item->entry;
+    struct fs *repo = worker->copier.failed = worker->from;
+    int rc = 0;
+
+    if (transfer->copy.wanted_crc != NULL) {
+        transfer->copy.crc = *transfer->copy.wanted_crc;
+        if (from.ctime_ns > worker->pass->sync->committed_ns)
+            rc = fs_verify(repo, &from, from.size, transfer->copy.crc);
+    } else if (repo->ops->is_flat && transfer->item->committed == NULL &&
+               (rc = repo->ops->stat(repo, &from)) == 0) {
+        transfer->copy.from.mtime_ns = listed->mtime_ns = from.mtime_ns;
+    }
+    return rc;
+}
+
 int transfer_stage(struct worker *worker, struct transfer *transfer)
 {
     struct sync *sync = worker->pass->sync;
+    bool is_absent = transfer_is_absent(sync, transfer->item);
     struct sync_rights rights;
     int is_exact, rc;
 
@@ -334,9 +369,11 @@ int transfer_stage(struct worker *worker, struct transfer *transfer)
     if (is_exact) /* it is private until it has them */
         transfer->copy.from.mode = 0600;
     begin(worker->pass, transfer);
-    rc = transfer->record.is_export
-             ? stage_export(worker, transfer)
-             : copy_stage(&worker->copier, &transfer->copy);
+    rc = transfer->record.is_export ? stage_export(worker, transfer)
+         : is_absent ? stage_absent(worker, transfer)
+                     : copy_stage(&worker->copier, &transfer->copy);
+    if (rc == 0 && is_absent)
+        return 0;
     if (rc == 0) {
         const struct output *out = transfer->copy.out.state;
 
@@ -427,15 +464,25 @@ static bool is_there_already(struct fs *to, const struct fs_entry *entry)
            now.size == entry->size && now.mtime_ns == entry->mtime_ns;
 }
 
-static int import(struct worker *worker, const struct item *item)
+static int import(struct worker *worker, struct transfer *transfer)
 {
     struct sync *sync = worker->pass->sync;
     struct sync_rights rights;
-    int is_exact = get_rights(worker, item, &rights);
+    int is_exact = get_rights(worker, transfer->item, &rights);
+    const struct sync_rights *given = is_exact ? &rights : NULL;
+    uint64_t ino;
 
-    return is_exact < 0 ? -1
-                        : sync->import->make(sync, worker->session, worker->to,
-                                             item, is_exact ? &rights : NULL);
+    if (is_exact < 0 || sync->import != NULL)
+        return is_exact < 0
+                   ? -1
+                   : sync->import->make(sync, worker->session, worker->to,
+                                        transfer->item, given);
+    if (import_output(worker, transfer->item, given, &ino) != 0)
+        return -1;
+    fill_record(transfer);
+    transfer->record.token = CAPSTAN_TOKEN_SEALED;
+    transfer->record.has_crc = transfer->copy.wanted_crc != NULL;
+    return ino != 0 ? write_record(worker, transfer, ino) : 0;
 }
 
 int transfer_commit(struct worker *worker, struct transfer *transfer)
@@ -447,8 +494,8 @@ int transfer_commit(struct worker *worker, struct transfer *transfer)
 
     if (sync->options.is_dry)
         transfer_tell_loss(sync, copy);
-    else if (sync->import != NULL)
-        return import(worker, item);
+    else if (sync->import != NULL || transfer_is_absent(sync, item))
+        return import(worker, transfer);
     else if ((rc = copy_publish(&worker->copier, copy)) == 0 &&
              copy->from.type == FS_FILE)
         return transfer_conclude(worker, transfer);

@@ -35,7 +35,7 @@ int committer_init(struct committer *committer, struct sync *sync)
     const char *only = sync->only != NULL ? sync->only : "";
 
     *committer = (struct committer){.sync = sync, .commits.repo = sync->to};
-    committer->writer =
+    sync->writer = committer->writer =
         hash_name(rng_mix(capstan_session_cluster_id(sync->session)) ^
                       stage_in_top(sync->from),
                   only, strlen(only));

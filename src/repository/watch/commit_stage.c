@@ -14,8 +14,11 @@
 #include <capstan/cache.h>
 
 #include "base/mem.h"
+#include "base/umask.h"
+#include "repository/tier/origin.h"
 #include "repository/watch/commit.h"
 #include "repository/watch/hold.h"
+#include "transfer/copy/held.h"
 
 static struct export *export_of(const struct worker *worker)
 {
@@ -27,16 +30,34 @@ static struct fs_entry source_of(const struct item *item)
     return item->held != NULL ? item->held->source : item->entry;
 }
 
+/* True if a file has a soft seal, and its bytes lie in this repository. */
+static bool has_origin(struct worker *worker, struct item *item,
+                       struct capstan_tier_stat *st)
+{
+    item->has_origin =
+        worker->pass->sync->evictor != NULL && item->entry.type == FS_FILE &&
+        capstan_tier_stat(worker->session, item->entry.ino, st) == 0 &&
+        st->is_soft && st->has_origin && st->size == item->entry.size;
+    return item->has_origin &&
+           strcmp(st->origin.repository, worker->pass->outside) == 0;
+}
+
 /* True if a file begins with the bytes of its committed version. The write mark of
  * the last cut tells that at once. */
-static bool has_committed_bytes(struct worker *worker, const struct item *item)
+static bool has_committed_bytes(struct worker *worker, struct item *item)
 {
     const struct cut *last = export_of(worker)->last;
     const struct item *old = inventory_find(&last->tree, item->entry.key);
     const struct commit_entry *entry = item->committed;
     struct fs_entry head = source_of(item);
+    struct capstan_tier_stat st;
     uint32_t crc = 0;
 
+    if (has_origin(worker, item, &st))
+        return st.size == entry->size &&
+               (entry->has_crc && st.origin.has_crc
+                    ? st.origin.crc == entry->crc
+                    : strcmp(st.origin.key, entry->key) == 0);
     if (old != NULL && old->entry.size == entry->size &&
         old->entry.mtime_ns == entry->mtime_ns &&
         cut_has_only_grown(worker->session, last, item))
@@ -145,8 +166,8 @@ static int save_object(struct worker *worker, const struct item *item)
 
     tool_path(key, COMMITS_REMOVED, export->listed + 1, item->entry.key);
     if (item->change->spares_old &&
-        (rc = commits_copy_object(worker->copier.failed = worker->to,
-                                  &item->there->entry, key)) != 0)
+        (rc = copy_within_s3(worker->copier.failed = worker->to,
+                             &item->there->entry, key)) != 0)
         return rc;
     if (item->committed != NULL) {
         tool_path(key, COMMITS_KEPT, item->committed->id);
@@ -159,8 +180,8 @@ static int save_object(struct worker *worker, const struct item *item)
     } else {
         return 0;
     }
-    return commits_copy_object(worker->copier.failed = worker->to,
-                               &item->there->entry, key);
+    return copy_within_s3(worker->copier.failed = worker->to,
+                          &item->there->entry, key);
 }
 
 static int publish(struct worker *worker, struct transfer *transfer)
@@ -178,6 +199,49 @@ static int publish(struct worker *worker, struct transfer *transfer)
     if (copy->from.type == FS_SYMLINK)
         copy->from.key = copy->to;
     return copy_publish(&worker->copier, copy);
+}
+
+/* Stage a file that has an origin, as after a rename, within the repository.
+ * @return 1: it must come from the cluster; -ENODATA: its bytes are nowhere. */
+static int stage_from_origin(struct worker *worker, struct item *item)
+{
+    const struct fs_entry *now = &item->entry,
+                          *there = item->there ? &item->there->entry : NULL;
+    struct commit_entry *entry = &item->change->entry;
+    struct capstan_tier_stat st = {.state = CAPSTAN_WRITABLE};
+    struct fs *to = worker->to;
+    struct fs_entry from, made;
+    int rc = -ESTALE;
+
+    /* Another worker may move the origin just now. */
+    for (unsigned i = 0; i < 2 && rc == -ESTALE; i++)
+        rc = has_origin(worker, item, &st)
+                 ? origin_find(to, &st.origin, st.size, true, &from)
+                 : 1;
+    if (rc == -ESTALE && st.state == CAPSTAN_ABSENT) {
+        fs_fail(to, rc, now->key,
+                "is left out: its only copy was %s, which somebody has "
+                "removed or changed",
+                st.origin.key);
+        sync_fail(worker->pass->sync, to);
+        return -ENODATA;
+    }
+    if (rc != 0 || (!to->ops->is_flat &&
+                    (!fs_time_fits(now->mtime_ns, from.mtime_ns) ||
+                     ((now->mode ^ from.mode) & ~(now->mode & umask_read())))))
+        return 1;
+    from.text = st.origin.version;
+    from.mtime_ns = to->ops->is_flat ? now->mtime_ns : from.mtime_ns;
+    if ((to->ops->is_flat && save_object(worker, item) != 0) ||
+        copy_fetch_dependents(&worker->copier, there) != 0 ||
+        held_duplicate(to, &from, item->target, &made) != 0)
+        return 1;
+    entry->has_crc = st.origin.has_crc;
+    entry->crc = st.origin.crc;
+    entry->etag = fs_etag_hash(made.text);
+    sync_count(worker->pass->sync, SYNC_COPIED,
+               &(struct fs_entry){.key = now->key});
+    return 0;
 }
 
 /* Note the ctime that the file's sync record has given it, so that the next look
@@ -240,10 +304,11 @@ static int stage_job(struct worker *worker, void *job)
         sync_count(worker->pass->sync, SYNC_COPIED, &item->entry);
         return 0;
     }
-    rc = stage_item(worker, item);
+    if ((rc = stage_from_origin(worker, item)) > 0)
+        rc = stage_item(worker, item);
     item->state = rc == 0 ? ITEM_DONE : ITEM_FAILED;
     item->is_spoiled = rc == -ESTALE;
-    if (rc != 0 && rc != -ENAMETOOLONG &&
+    if (rc != 0 && rc != -ENAMETOOLONG && rc != -ENODATA &&
         (rc != -EACCES || worker->copier.failed != worker->from))
         atomic_compare_exchange_strong(&export_of(worker)->code, &none, rc);
     return rc == 0 ? 0 : -1;

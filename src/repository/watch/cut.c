@@ -20,6 +20,7 @@
 
 #include <capstan/cache.h>
 #include <capstan/commit.h>
+#include <capstan/tier.h>
 
 #include "base/array.h"
 #include "base/mem.h"
@@ -113,6 +114,7 @@ struct capture {
     struct item *item;
     struct capstan_file *file; /* NULL: it is not watched any more */
     uint64_t version;
+    bool is_absent;   /* so it is not read */
     bool has_changed; /* since it was captured */
 };
 
@@ -176,7 +178,8 @@ static void read_small(const struct capture *capture)
     size_t size = capture->item->entry.size, done = 0;
 
     free(held->bytes);
-    held->bytes = size <= SMALL_MAX ? malloc(size + 1) : NULL;
+    held->bytes =
+        size <= SMALL_MAX && !capture->is_absent ? malloc(size + 1) : NULL;
     if (held->bytes != NULL &&
         (capstan_file_read(capture->file, 0, held->bytes, size, &done) != 0 ||
          done != size)) {
@@ -242,13 +245,20 @@ static int begin_capture(const struct taking *taking, struct capture *capture)
     struct sync *sync = taking->cutter->sync;
     struct item *item = capture->item;
     struct held *held = item->held;
+    struct capstan_tier_stat tier;
     int rc = capstan_inode_open(sync->session, item->entry.ino,
                                 CAPSTAN_OPEN_READ, &capture->file, NULL);
 
     if (rc == -EACCES) /* its export will say so */
         return 0;
+    capture->is_absent =
+        sync->options.is_on_demand &&
+        capstan_tier_stat(sync->session, item->entry.ino, &tier) == 0 &&
+        tier.state == CAPSTAN_ABSENT;
     if (rc != 0 || (rc = capture_file(sync->session, capture)) != 0)
         return rc;
+    if (capture->is_absent)
+        return 0;
     if (item->entry.size > BATCH_FILE_MAX && held->bytes == NULL)
         held->commit = fs_commit_find(sync->from, &held->source, true);
     if (held->commit.outlives_save)

@@ -20,7 +20,8 @@ struct cut {
     uint64_t ticket;     /* the last request for a cut that it answers */
     uint64_t unread;     /* parts of the source that cannot be listed */
     const char *emptied; /* as choose_find_emptied() */
-    bool is_tails; /* it is the last cut with longer logs, and no commit */
+    bool is_tails;  /* it is the last cut with longer logs, and no commit */
+    bool is_tended; /* by the evictor */
     /* The save that it shows has gone on since. */
     _Atomic bool is_overtaken;
     struct holds *holds;

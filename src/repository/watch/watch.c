@@ -19,7 +19,6 @@
 #include "base/number.h"
 #include "base/thread.h"
 #include "console/tool.h"
-#include "repository/watch/commit.h"
 #include "repository/sync/helpers.h"
 #include "repository/watch/hold.h"
 
@@ -30,6 +29,7 @@
 #define CUT_TRIES                                                              \
     5 /* of each way: as usual, at a caught moment, as COMMIT_BUSY */
 #define SPOILS_MAX 5
+#define FAILURES_MAX 3 /* in a row; then no writer waits for the export */
 #define RETRY_INTERVALS 5
 /* Appends alone wait for an interval, and so many times their last export. */
 #define APPEND_SHARE 3
@@ -46,7 +46,8 @@ struct watch {
     uint64_t start_ns;                     /* of the last export */
     uint64_t look_ns, append_ns, retry_ns; /* when these are due */
     uint64_t spent_ns;                     /* by the last look */
-    unsigned spoils; /* exports in a row that were spoiled */
+    unsigned spoils,
+        failures; /* exports in a row that were spoiled, or failed */
     bool was_overtaken, has_seen_hint, has_desk;
     struct capstan_session *desk_session;
     uint64_t place; /* stage_in_hash_place() */
@@ -254,6 +255,7 @@ static void end_export(struct watch *watch)
     }
     watch->was_overtaken = watch->rc == -ESTALE && cut->is_overtaken;
     watch->spoils = is_spoiled ? watch->spoils + 1 : 0;
+    watch->failures = watch->rc == -1 ? watch->failures + 1 : 0;
     if (watch->spoils == SPOILS_MAX)
         tool_error(
             watch->sync->options.source,
@@ -345,6 +347,7 @@ static void answer_request(struct watch *watch, uint64_t ticket)
  * the time, however large the tree is. */
 static void look(struct watch *watch)
 {
+    struct watch_evictor *evictor = watch->sync->evictor;
     struct cutter *cutter = &watch->cutter;
     uint64_t start_ns = tool_now_ns(), pause_ns = cutter->rest_ns / 2;
     bool is_hinted = watch->is_hinted, is_free = watch->running == NULL &&
@@ -362,6 +365,12 @@ static void look(struct watch *watch)
     if (rc == 0 && is_free &&
         (cutter->waiting_ns != 0 || start_ns >= watch->append_ns))
         choice = choose_moment(cutter, is_hinted);
+    if (rc == 0 && evictor != NULL &&
+        evictor->must_force(evictor, cutter, choice,
+                            watch->failures >= FAILURES_MAX ||
+                                watch->spoils >= SPOILS_MAX) &&
+        is_free)
+        choice = CHOICE_FORCED;
     if (choice == CHOICE_FORCED)
         rc = insist(watch, COMMIT_FORCED, 0, &watch->pending);
     else if (choice == CHOICE_REST)
@@ -399,6 +408,15 @@ static void assert_invariants(const struct watch *watch)
            running->ticket < pending->ticket);
 }
 
+static void tend(struct watch *watch, struct cut *last)
+{
+    const struct watch_cuts cuts = {&watch->committer, &watch->cutter, last,
+                                    watch->pending};
+
+    if (watch->sync->evictor != NULL && watch->running == NULL)
+        watch->sync->evictor->tend(watch->sync->evictor, &cuts);
+}
+
 static void work_until_end(struct watch *watch,
                            const struct export_record *record)
 {
@@ -408,6 +426,7 @@ static void work_until_end(struct watch *watch,
             watch->pending != NULL ? watch->pending : watch->running;
 
         assert_invariants(watch);
+        tend(watch, watch->last);
         if (watch->has_result) {
             await_export(watch);
         } else if (watch->pending != NULL && watch->running == NULL) {
@@ -501,6 +520,8 @@ static int commit_last(struct watch *watch)
                        ? &watch->status.failed
                        : &watch->status.safe,
                    cut->ticket);
+        if (rc >= 0 && cut->emptied == NULL)
+            tend(watch, cut);
         watch->cutter.is_outrun = true;
         cut_destroy(&watch->cutter, &cut, NULL);
     }

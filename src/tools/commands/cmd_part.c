@@ -399,10 +399,11 @@ static int start_part(struct part *part)
 {
     char program[PATH_MAX];
     uint64_t started = 0;
-    int rc;
+    int held = job_root_hold(part->root), rc = take_files(part);
 
-    if (take_files(part) != 0 ||
-        deploy_shape_read(part->root, &part->shape) != 0 ||
+    if (held >= 0) /* the new mark protects a cache from now on */
+        close(held);
+    if (rc != 0 || deploy_shape_read(part->root, &part->shape) != 0 ||
         (part->is_new &&
          deploy_directories_make(part->root, (unsigned)part->first,
                                  (unsigned)part->servers,

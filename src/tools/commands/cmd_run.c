@@ -169,6 +169,10 @@ static int choose_cluster(const struct tool_place *place)
         return OPTIONS_RUN;
     if (place->cluster != NULL && place->root != NULL)
         return tool_fail_usage("--cluster", "not together with --root");
+    if (run.keeps_cache)
+        return tool_fail_usage("--keep-cache",
+                               "is for a cluster of the job's own; a shared "
+                               "one keeps its data anyway");
     for (unsigned i = 0; i < run.nup_words; i++)
         if (strncmp(run.up_words[i], "--hosts=", 8) != 0 &&
             strncmp(run.up_words[i], "--agent=", 8) != 0)
@@ -260,6 +264,9 @@ int cmd_run(const struct tool_command *command, int argc, char **argv)
         {0, "delete", NULL,
          "delete from each --out's repository what its PATH does not have",
          OPTION_FLAG, &run.is_deleting, 0, 0},
+        OPT_FLAG(0, "keep-cache", &run.keeps_cache,
+                 "use what the last such job has left on these hosts, and "
+                 "leave it too"),
         {0, "mount", "MNT",
          "mount the cluster there, on each host; DIR is then at MNT/DIR",
          OPTION_TEXT, &run.mount, 0, 0},

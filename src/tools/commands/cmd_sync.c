@@ -19,7 +19,7 @@
 #include "repository/sync/helpers.h"
 #include "repository/sync/stage_in.h"
 #include "repository/tier/origin.h"
-#include "repository/watch/watch.h"
+#include "agents/mover/offers.h"
 #include "tools/commands/commands.h"
 
 #define JOBS 8
@@ -57,6 +57,12 @@ static int check_options(struct sync_options *options, const char *share)
             "--watch", "only exports: SOURCE must begin with 'capstan:'");
     if (options->commit != 0 && options->is_from_cluster)
         return tool_fail_usage("--commit", "only with a repository as SOURCE");
+    if (options->is_on_demand && !options->is_watching &&
+        (options->is_from_cluster || options->has_all_hosts ||
+         options->hosts != NULL))
+        return tool_fail_usage(
+            "--on-demand",
+            "only with --watch, or into the cluster from this host");
     if (options->is_watching && options->is_dry)
         return tool_fail_usage("--watch", "not together with --dry-run");
     if (options->has_all_hosts && options->hosts != NULL)
@@ -246,6 +252,7 @@ int cmd_sync(const struct tool_command *command, int argc, char **argv)
                         .lock = PTHREAD_MUTEX_INITIALIZER};
     struct sync_options *options = &sync.options;
     const char *share = NULL;
+    bool keeps_cache = false;
     const struct option_row rows[] = {
         OPT_FLAG('n', "dry-run", &options->is_dry,
                  "print what would be done, and change nothing"),
@@ -262,6 +269,10 @@ int cmd_sync(const struct tool_command *command, int argc, char **argv)
                  "read copies back, and compare files that look the same"),
         OPT_FLAG(0, "watch", &options->is_watching,
                  "keep exporting in the background, until `capstan down`"),
+        OPT_FLAG(0, "on-demand", &options->is_on_demand,
+                 "leave the bytes to movers, as `capstan run --out` does"),
+        OPT_FLAG(0, "keep-cache", &keeps_cache,
+                 "with --watch --on-demand: prepare all files for a later job"),
         OPT_SIZE(0, "interval", "MS", &options->interval_ms, 10, 86400000,
                  "with --watch: commit after this much rest (2000)"),
         OPT_SIZE(0, "commit", "N", &options->commit, 1, INT64_MAX,
@@ -301,7 +312,12 @@ int cmd_sync(const struct tool_command *command, int argc, char **argv)
     if (rc == OPTIONS_RUN) {
         ignore_signals(options);
         tool_catch_interrupts();
-        rc = sync_command(&sync, ready_fd);
+        if (options->is_watching && options->is_on_demand &&
+            (sync.evictor = offers_start(options, keeps_cache)) == NULL)
+            rc = TOOL_FAILED;
+        else
+            rc = sync_command(&sync, ready_fd);
+        offers_stop(sync.evictor);
     }
     patterns_fini(&options->patterns);
     tool_end_if_interrupted();

@@ -461,6 +461,23 @@ int copy_file(struct copier *copier, struct copy *copy)
     return rc;
 }
 
+int copy_within_s3(struct fs *repo, const struct fs_entry *from, const char *to)
+{
+    struct copier copier = {.to = repo, .is_forced = true};
+    struct copy copy = {.from = *from, .to = to};
+    int rc = fs_s3_copy(repo, from, to);
+
+    /* A store that cannot copy by itself gets the bytes from here. */
+    if ((rc != -EIO && rc != -EPROTO) ||
+        (copier.from = fs_s3_clone(repo)) == NULL)
+        return rc;
+    if ((rc = copy_file(&copier, &copy)) != 0 && copier.failed != repo)
+        memcpy(repo->error, copier.failed->error, sizeof(repo->error));
+    fs_close(copier.from);
+    copier_fini(&copier);
+    return rc;
+}
+
 int copy_fetch_dependents(struct copier *copier, const struct fs_entry *there)
 {
     int rc = hold(copier, there);

@@ -96,6 +96,10 @@ void copy_discard(struct copier *copier, struct copy *copy);
 /** Stage, publish and discard a copy. */
 int copy_file(struct copier *copier, struct copy *copy);
 
+/** Copy an object of S3 to another key of its repository. */
+int copy_within_s3(struct fs *repo, const struct fs_entry *from,
+                   const char *to);
+
 /** Check that `there` is as it was listed, or gone.
  *  @return as copy_publish(). */
 int copy_check(struct copier *copier, const struct copy *copy);

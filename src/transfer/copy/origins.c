@@ -34,6 +34,7 @@
 #include "base/mem.h"
 #include "base/mountinfo.h"
 #include "console/tool.h"
+#include "transfer/copy/held.h"
 
 enum origin_place { PLACE_UNASKED, PLACE_NAMED, PLACE_MOUNTED, PLACE_UNSEEN };
 
@@ -367,8 +368,13 @@ int origins_hold(struct origin_guard *guard, const struct origin_victim *victim)
                  "it: %s; if it was not imported, remove it first",
                  strerror(capstan_errno(rc)));
     while (rc == 0 && held < guard->count) {
-        const struct origin_pin *pin = &guard->pins[held++];
+        struct origin_pin *pin = &guard->pins[held++];
 
+        if (guard->repo != NULL &&
+            held_move_origin(guard, victim, pin->ino) == 0) {
+            pin->was_pinned = true; /* so that it is left alone */
+            continue;
+        }
         rc = pin->was_pinned ? 0 : capstan_pin(guard->session, pin->ino, true);
         if (rc == 0)
             rc = capstan_want(guard->session, pin->ino, CAPSTAN_WANT_WAIT);

@@ -34,13 +34,16 @@ struct origin_index {
 
 void origin_index_fini(struct origin_index *index);
 
-/* The caller sets the first three fields, and zeroes the rest. */
+/* The caller sets the fields above `pins`, and zeroes the rest. */
 struct origin_guard {
     struct origin_index *index; /* NULL: nothing is guarded */
     struct capstan_session *session;
     /* Only known dependents count, not those of repositories that this host
      * does not see. If the cluster cannot be asked, that is only a warning. */
     bool is_lenient;
+    /* Not NULL: victims lie there, and are held (held.h) for files with soft seals. */
+    struct fs *repo;
+    uint64_t writer;
     struct origin_pin *pins;
     size_t count, room;
     char cause[CAPSTAN_ERROR_TEXT_MAX + 128];
