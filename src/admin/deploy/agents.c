@@ -96,6 +96,20 @@ void agent_quote(FILE *script, const char *text)
     fputc('\'', script);
 }
 
+void agent_word(FILE *script, const char *text)
+{
+    fputc(' ', script);
+    agent_quote(script, text);
+}
+
+void agent_option(FILE *script, const char *option, const char *text)
+{
+    if (text == NULL)
+        return;
+    fprintf(script, " %s", option);
+    agent_word(script, text);
+}
+
 void agent_mute(void)
 {
     int null = open("/dev/null", O_WRONLY | O_CLOEXEC);

@@ -97,6 +97,10 @@ void agent_tell_lines(const struct agent *agent, agent_line_fn *tell,
 /** Print text quoted as one word of a POSIX shell. */
 void agent_quote(FILE *script, const char *text);
 
+/** The same after a space. An option without a text (NULL) is left out. */
+void agent_word(FILE *script, const char *text);
+void agent_option(FILE *script, const char *option, const char *text);
+
 /** In a script that stays after its verdict: discard further output, so that no
  *  child gets SIGPIPE. The caller still learns of the script's end. */
 void agent_mute(void);

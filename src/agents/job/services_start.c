@@ -20,12 +20,6 @@
 #define START_NS (120 * NS_PER_SEC)
 #define END_NS (15 * NS_PER_SEC)
 
-static void write_option(FILE *script, const char *option, const char *text)
-{
-    fprintf(script, " %s ", option);
-    agent_quote(script, text);
-}
-
 /* @param server  the node's first; 0: it has none of the job's.
  * @param view  the end of the script, from run_view_options(); or NULL. */
 static void write_script(struct agent *agent, const struct run *run,
@@ -41,14 +35,14 @@ static void write_script(struct agent *agent, const struct run *run,
         agent_export_aws(script);
     hosts_write_program(script, "part --serve");
     if (run_is_guest(run))
-        write_option(script, "--cluster", run->cluster);
+        agent_option(script, "--cluster", run->cluster);
     else
-        write_option(script, "--root", run->root);
+        agent_option(script, "--root", run->root);
     if (run->mount != NULL)
-        write_option(script, "--mount", run->mount_point);
+        agent_option(script, "--mount", run->mount_point);
     for (unsigned i = 0; is_fetcher && i < run->npaths; i++)
         if (*run->paths[i].origin != '\0')
-            write_option(script,
+            agent_option(script,
                          run->paths[i].is_import ? "--import" : "--mover",
                          run->paths[i].origin);
     if (run->is_anonymous)

@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "base/clock.h"
+#include "base/mountinfo.h"
 #include "console/tool.h"
 #include "repository/backup/entry.h"
 
@@ -103,10 +104,9 @@ void backup_pace(struct backup *backup, uint64_t bytes)
                NS_PER_US);
 }
 
-bool backup_is_below(const char *path, const char *directory)
+bool backup_is_below(const char *path, char *const *trees, size_t count)
 {
-    size_t len = strlen(directory);
-
-    return len == 1 || (strncmp(path, directory, len) == 0 &&
-                        (path[len] == '\0' || path[len] == '/'));
+    while (count > 0 && !mountinfo_is_below(path, trees[count - 1]))
+        count--;
+    return count > 0;
 }

@@ -112,7 +112,7 @@ bool backup_is_stopped(const struct backup *backup);
 /** Rate limit: sleep until this many more bytes may be transferred. */
 void backup_pace(struct backup *backup, uint64_t bytes);
 
-/** True if `path` is `directory`, or lies below it. */
-bool backup_is_below(const char *path, const char *directory);
+/** True if `path` is one of the trees, or lies below one. */
+bool backup_is_below(const char *path, char *const *trees, size_t count);
 
 #endif

@@ -34,13 +34,10 @@ static uint64_t hash_of(uint64_t parent, const char *name)
 static bool is_asked(const struct comparison *c, const char *path)
 {
     const struct backup_options *options = &c->selection.backup->options;
-    bool is_saved = false, is_named = options->npaths == 0;
 
-    for (size_t i = 0; i < c->head->ntrees; i++)
-        is_saved |= backup_is_below(path, c->head->trees[i]);
-    for (size_t i = 0; i < options->npaths; i++)
-        is_named |= backup_is_below(path, options->paths[i]);
-    return is_saved && is_named;
+    return backup_is_below(path, c->head->trees, c->head->ntrees) &&
+           (options->npaths == 0 ||
+            backup_is_below(path, options->paths, options->npaths));
 }
 
 /* Look the entry's name up. @return -ENOENT also if its directory is missing. */

@@ -62,15 +62,9 @@ static void drop_nested_trees(struct backup_options *options)
 {
     size_t kept = 0;
 
-    for (size_t i = 0; i < options->npaths; i++) {
-        size_t k = 0;
-
-        while (k < kept &&
-               !backup_is_below(options->paths[i], options->paths[k]))
-            k++;
-        if (k == kept)
+    for (size_t i = 0; i < options->npaths; i++)
+        if (!backup_is_below(options->paths[i], options->paths, kept))
             options->paths[kept++] = options->paths[i];
-    }
     options->npaths = kept;
 }
 

@@ -66,12 +66,10 @@ static int print_entry(void *ctx, const struct entry *entry, uint64_t position)
     struct printer *printer = ctx;
     const struct backup_options *options = &printer->backup->options;
     struct capstan_stat st = entry->stat;
-    bool is_wanted = options->npaths == 0;
     char mode[11], date[32];
 
-    for (size_t i = 0; i < options->npaths; i++)
-        is_wanted |= backup_is_below(entry->path, options->paths[i]);
-    if (!is_wanted)
+    if (options->npaths > 0 &&
+        !backup_is_below(entry->path, options->paths, options->npaths))
         return 0;
     printer->count++;
     st.size = st.type == CAPSTAN_DIRECTORY ? 0 : st.size;

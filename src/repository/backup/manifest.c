@@ -278,8 +278,7 @@ static void publish(struct backup_manifest *manifest)
     backup_check(backup, repo, rc);
     run_key(backup->run, RUN_HEAD, 0, key);
     if (rc == -ENOENT)
-        repo->ops->remove(repo,
-                          &(struct fs_entry){.key = key, .type = FS_FILE});
+        fs_remove(repo, key, FS_FILE);
 }
 
 void manifest_end(struct backup_manifest *manifest)

@@ -30,6 +30,15 @@ void runs_sort(struct runs *runs)
     ARRAY_SORT(runs->list, runs->count, by_number);
 }
 
+bool runs_have_later(const struct runs *runs, size_t index)
+{
+    for (size_t i = index + 1; i < runs->count; i++)
+        if (runs->list[i].is_finished &&
+            run_is_same_series(runs->list[i].name, runs->list[index].name))
+            return true;
+    return false;
+}
+
 void run_number_key(const char *run, uint64_t number, char *key)
 {
     run_key(run, FORMATTED(RUN_NUMBER "%" PRIu64, number), 0, key);

@@ -21,12 +21,10 @@
 
 static int remove_key(struct backup *backup, const char *key)
 {
-    struct fs *repo = backup->repo;
-    int rc = repo->ops->remove(repo,
-                               &(struct fs_entry){.key = key, .type = FS_FILE});
+    int rc = fs_remove(backup->repo, key, FS_FILE);
 
     return backup_is_stopped(backup) ? -ECANCELED
-                                     : backup_check(backup, repo, rc);
+                                     : backup_check(backup, backup->repo, rc);
 }
 
 static int remove_file(struct backup *backup, const struct backup_run *run,
@@ -56,8 +54,7 @@ static int remove_run(struct backup *backup, const struct backup_run *run)
         rc = remove_key(backup, key);
     run_key(run->name, "", 0, key);
     if (rc == 0 && !repo->ops->is_flat) /* foreign files may keep it */
-        repo->ops->remove(repo,
-                          &(struct fs_entry){.key = key, .type = FS_DIRECTORY});
+        fs_remove(repo, key, FS_DIRECTORY);
     backup->counts[BACKUP_RUNS_REMOVED] += rc == 0 && run->is_finished;
     return rc;
 }
@@ -102,22 +99,13 @@ static int prune_series(struct backup *backup, struct runs *runs, size_t last,
     return rc;
 }
 
-static bool is_superseded(const struct runs *runs, size_t index)
-{
-    for (size_t i = index + 1; i < runs->count; i++)
-        if (runs->list[i].is_finished &&
-            run_is_same_series(runs->list[i].name, runs->list[index].name))
-            return true;
-    return false;
-}
-
 static int remove_old(struct backup *backup, struct runs *runs,
                       struct hashmap *objects)
 {
     int rc = 0;
 
     for (size_t i = 0; rc == 0 && i < runs->count; i++)
-        if (runs->list[i].is_finished && !is_superseded(runs, i) &&
+        if (runs->list[i].is_finished && !runs_have_later(runs, i) &&
             (*backup->run == '\0' ||
              run_is_same_series(runs->list[i].name, backup->run)))
             rc = prune_series(backup, runs, i, objects);
@@ -205,7 +193,7 @@ static int mark(struct backup *backup, struct runs *runs,
     for (size_t i = 0; rc == 0 && i < runs->count; i++) {
         struct backup_run *run = &runs->list[i];
 
-        if (!run->is_finished && is_superseded(runs, i))
+        if (!run->is_finished && runs_have_later(runs, i))
             rc = remove_run(backup, run);
         else if ((rc = usage_record(backup->usage, runs, i, mark_object,
                                     objects)) != 0)

@@ -6,6 +6,7 @@
 #include "base/array.h"
 #include "base/crc32c.h"
 #include "base/mem.h"
+#include "base/mountinfo.h"
 
 /*
  * Choosing a run.
@@ -14,26 +15,11 @@
 static bool has_all_paths(const struct backup_run *run,
                           const struct backup_options *options)
 {
-    for (size_t i = 0; i < options->npaths; i++) {
-        size_t k = 0;
-
-        while (k < run->head.ntrees &&
-               !backup_is_below(options->paths[i], run->head.trees[k]))
-            k++;
-        if (k == run->head.ntrees)
+    for (size_t i = 0; i < options->npaths; i++)
+        if (!backup_is_below(options->paths[i], run->head.trees,
+                             run->head.ntrees))
             return false;
-    }
     return true;
-}
-
-static bool is_last_of_series(const struct runs *runs,
-                              const struct backup_run *run)
-{
-    for (const struct backup_run *later = run + 1;
-         later < runs->list + runs->count; later++)
-        if (later->is_finished && run_is_same_series(later->name, run->name))
-            return false;
-    return run->is_finished;
 }
 
 /* Choose the newest run that has all paths, among the last run of each series;
@@ -48,7 +34,7 @@ static struct backup_run *choose_default(struct backup *backup,
     for (size_t i = runs->count; i-- > 0;) {
         struct backup_run *run = &runs->list[i];
 
-        if (!is_last_of_series(runs, run))
+        if (!run->is_finished || runs_have_later(runs, i))
             continue;
         if (run_read_head(backup->repo, run) != 0) {
             backup_stop(backup, "%s; --manifest picks another run",
@@ -99,12 +85,12 @@ static bool is_selected(struct selection *selection, const struct entry *entry)
     bool is_wanted = options->npaths == 0;
 
     for (size_t i = 0; i < options->npaths; i++) {
-        bool is_below = backup_is_below(entry->path, options->paths[i]);
+        bool is_below = mountinfo_is_below(entry->path, options->paths[i]);
 
         selection->is_matched[i] |= is_below;
         is_wanted |=
             is_below || (entry->stat.type == CAPSTAN_DIRECTORY &&
-                         backup_is_below(options->paths[i], entry->path));
+                         mountinfo_is_below(options->paths[i], entry->path));
     }
     return is_wanted;
 }

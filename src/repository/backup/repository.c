@@ -19,12 +19,11 @@
 #include "base/clock.h"
 #include "base/crc32c.h"
 #include "base/mem.h"
+#include "base/summed.h"
 #include "transfer/copy/copy.h"
 #include "repository/tier/origin.h"
 
 #define README "capstan-backup.txt"
-#define END "end 1 %08" PRIx32 "\n" /* 1 is the format */
-#define END_LEN 15
 #define TEXT_MAX (64u << 20)
 #define HEAD_NUMBERS(X)                                                        \
     X(cluster)                                                                 \
@@ -42,11 +41,6 @@ static const char readme[] =
     "This is a repository of `capstan backup`. Its option --list shows the "
     "runs,\nand --restore brings one back. Capstan's disk-format.md describes "
     "the files.\n";
-
-static int no_memory(struct fs *repo)
-{
-    return fs_fail(repo, -ENOMEM, "", "%s", strerror(ENOMEM));
-}
 
 static struct fs *open_below(struct backup *backup, const char *below)
 {
@@ -153,7 +147,8 @@ static int list_entry(void *ctx, const struct fs_entry *entry)
 
     if (lister->is_sweeping && fs_is_abandoned(entry))
         return lister->repo->ops->remove(lister->repo, entry);
-    return lister->take(lister->ctx, entry) == 0 ? 0 : no_memory(lister->repo);
+    return lister->take(lister->ctx, entry) == 0 ? 0
+                                                 : fs_fail_memory(lister->repo);
 }
 
 static int list_below(struct backup *backup, const char *below,
@@ -309,20 +304,15 @@ void run_key(const char *run, const char *file, uint64_t number, char *key)
  * The parts and the head of a manifest: lines, and a last one with their sum.
  */
 
-int repository_put_text(struct fs *repo, const char *key, char *text,
-                        size_t length)
-{
-    snprintf(text + length, RUN_SPARE, END, crc32c(0, text, length));
-    return repository_put(repo, key, text, length + END_LEN);
-}
-
 int run_put_part(struct fs *repo, const char *run, uint64_t number, char *text,
                  size_t length)
 {
     char key[REPOSITORY_KEY_MAX];
 
     run_key(run, NULL, number, key);
-    return repository_put_text(repo, key, text, length);
+    length += (size_t)snprintf(text + length, RUN_SPARE, SUMMED_END,
+                               REPOSITORY_END, crc32c(0, text, length));
+    return repository_put(repo, key, text, length);
 }
 
 int run_put_head(struct fs *repo, const char *run, const struct run_head *head)
@@ -333,7 +323,7 @@ int run_put_head(struct fs *repo, const char *run, const struct run_head *head)
     int rc;
 
     if (out == NULL)
-        return no_memory(repo);
+        return fs_fail_memory(repo);
 #define X(name) fprintf(out, #name "\t%" PRIu64 "\t\n", head->name);
     HEAD_NUMBERS(X)
 #undef X
@@ -345,12 +335,10 @@ int run_put_head(struct fs *repo, const char *run, const struct run_head *head)
         fprintf(out, "%s\t%" PRIu64 " %" PRIu64 " %" PRIu64 "\t\n",
                 quota_words[head->quotas[i].kind], head->quotas[i].id,
                 head->quotas[i].limit[0], head->quotas[i].limit[1]);
-    fprintf(out, "%*s", RUN_SPARE, "");
-    rc = ferror(out);
+    if (summed_close(out, &text, &size, REPOSITORY_END) == NULL)
+        return fs_fail_memory(repo);
     run_key(run, RUN_HEAD, 0, key);
-    rc = fclose(out) != 0 || rc != 0
-             ? no_memory(repo)
-             : repository_put_text(repo, key, text, size - RUN_SPARE);
+    rc = repository_put(repo, key, text, size);
     free(text);
     return rc;
 }
@@ -364,21 +352,15 @@ int repository_get_text(struct fs *repo, const char *key, char **text_out)
 {
     struct fs_entry entry = {.key = key};
     int rc = repo->ops->stat(repo, &entry);
-    size_t length = (size_t)entry.size - END_LEN;
-    char end[END_LEN + 1], *text;
 
     *text_out = NULL;
-    if (rc != 0 || length > TEXT_MAX)
-        return rc != 0 ? rc : damaged(repo, key);
-    if ((text = *text_out = malloc(length + END_LEN)) == NULL)
-        return no_memory(repo);
-    if ((rc = fs_stream(repo, &entry, fs_copy_chunk, text)) != 0)
-        return rc;
-    snprintf(end, sizeof(end), END, crc32c(0, text, length));
-    if (memcmp(text + length, end, END_LEN) != 0)
+    if (rc == 0 && entry.size > TEXT_MAX)
         return damaged(repo, key);
-    text[length] = '\0';
-    return 0;
+    if (rc != 0 || (rc = fs_read_all(repo, &entry, text_out)) != 0)
+        return rc;
+    return summed_check(*text_out, entry.size, REPOSITORY_END)
+               ? 0
+               : damaged(repo, key);
 }
 
 /* Parse a line of the head; unknown ones are ignored. */
@@ -423,7 +405,7 @@ int run_read_head(struct fs *repo, struct backup_run *run)
     head->trees = mem_calloc(lines, sizeof(*head->trees));
     head->quotas = mem_calloc(lines, sizeof(*head->quotas));
     if (head->trees == NULL || head->quotas == NULL)
-        return no_memory(repo);
+        return fs_fail_memory(repo);
     for (rest = run->head_text; rest != NULL;)
         take_head_line(head, strsep(&rest, "\n"));
     return head->parts > 0 && head->ntrees > 0 ? 0 : damaged(repo, key);
@@ -451,7 +433,7 @@ static int read_part(struct fs *repo, const char *key, struct spool *spool,
         else if ((rc = take(ctx, &entry,
                             SPOOL_POSITION(start + (uint64_t)(line - text),
                                            length))) == -ENOMEM)
-            no_memory(repo);
+            fs_fail_memory(repo);
     }
     free(text);
     return rc;

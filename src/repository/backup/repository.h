@@ -74,11 +74,9 @@ int repository_enter(struct backup *backup, bool may_create);
 int repository_put(struct fs *repo, const char *key, const void *bytes,
                    size_t length);
 
-/** Write lines, and a last one with their CRC, which needs RUN_SPARE bytes. */
-int repository_put_text(struct fs *repo, const char *key, char *text,
-                        size_t length);
+#define REPOSITORY_END "end 1" /* 1 is the format */
 
-/** Read such lines, and check their CRC. Free *text_out in any case. */
+/** Read a text as base/summed.h has it, and check its CRC. Free *text_out in any case. */
 int repository_get_text(struct fs *repo, const char *key, char **text_out);
 
 /** Choose the id of a new object, and make its directory.
@@ -101,6 +99,9 @@ void runs_fini(struct runs *runs);
 /** Sort runs by their numbers, the oldest first. */
 void runs_sort(struct runs *runs);
 
+/** True if a later run of the same series is finished. */
+bool runs_have_later(const struct runs *runs, size_t index);
+
 /** Store a number for each sorted run that has none, and last for backup->run. */
 int runs_number(struct backup *backup, const struct runs *runs);
 
@@ -113,7 +114,7 @@ bool run_is_same_series(const char *a, const char *b);
 /** Make the key of a run's file, or with NULL of its part `number`. */
 void run_key(const char *run, const char *file, uint64_t number, char *key);
 
-/** Write a part or a head. `text` needs RUN_SPARE bytes behind its lines. */
+/** Write a part or a head. A part's `text` needs RUN_SPARE bytes behind its lines. */
 #define RUN_SPARE 64
 int run_put_part(struct fs *repo, const char *run, uint64_t number, char *text,
                  size_t length);

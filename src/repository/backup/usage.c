@@ -12,6 +12,7 @@
  * each: the series' first run, and the first and last that name the object.
  */
 #include "repository/backup/usage.h"
+#include "base/summed.h"
 #include "console/tool.h"
 
 #include <errno.h>
@@ -116,7 +117,6 @@ static void print(FILE *out, const struct hashmap *spans,
             fprintf(out, "+%" PRIx64 "\t%" PRIx64 "\t\n",
                     spans->slots[i].key - SERIES(spans->slots[i].value),
                     spans->slots[i].value);
-    fprintf(out, "%*s", RUN_SPARE, "");
 }
 
 void usage_save(const struct usage *usage, const struct runs *runs)
@@ -124,16 +124,14 @@ void usage_save(const struct usage *usage, const struct runs *runs)
     char *text = NULL;
     size_t size;
     FILE *out;
-    int rc;
 
     if (!usage->repo->ops->is_flat || runs->count > NUMBER_MAX ||
         (out = open_memstream(&text, &size)) == NULL)
         return;
     print(out, &usage->spans, runs);
-    rc = ferror(out);
-    if (fclose(out) == 0 && rc == 0 &&
-        repository_put_text(usage->repo, REPOSITORY_USAGE, text,
-                            size - RUN_SPARE) != 0)
+    text = summed_close(out, &text, &size, REPOSITORY_END);
+    if (text != NULL &&
+        repository_put(usage->repo, REPOSITORY_USAGE, text, size) != 0)
         tool_say("%s; runs in cold storage would stop pruning",
                  usage->repo->error);
     free(text);

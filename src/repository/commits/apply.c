@@ -22,7 +22,6 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
-#include "base/clock.h"
 #include "base/mem.h"
 #include "console/tool.h"
 #include "transfer/copy/copy.h"
@@ -244,14 +243,12 @@ static int retire_below(struct apply *apply, const char *key)
     const struct commit_list *removed = &apply->commit->removed;
     const struct commit_entry *first = commit_find(removed, key),
                               *entry = first;
-    size_t length = strlen(key);
     int rc = 0;
 
     if (first == NULL)
         return 0;
     while (entry + 1 < removed->entries + removed->count &&
-           strncmp(entry[1].key, key, length) == 0 &&
-           entry[1].key[length] == '/')
+           fs_key_is_below(entry[1].key, key))
         entry++;
     for (entry++; rc == 0 && entry != first;)
         rc = retire(apply, --entry, true);
@@ -325,7 +322,7 @@ static int place_all(struct apply *apply)
     int rc = 0;
 
     if (due == NULL)
-        return fs_fail(apply->repo, -ENOMEM, "", "%s", strerror(ENOMEM));
+        return fs_fail_memory(apply->repo);
     for (size_t i = 0; i < names->count; i++)
         if (commit_is_staged(names->entries[i].step))
             due[count++] = &names->entries[i];
@@ -386,7 +383,7 @@ int commits_apply(struct commits *commits, const struct commit *before)
     int rc;
 
     if (apply.is_touched == NULL)
-        return fs_fail(apply.repo, -ENOMEM, "", "%s", strerror(ENOMEM));
+        return fs_fail_memory(apply.repo);
     rc = is_flat || before == NULL ? 0 : place_all(&apply);
     for (size_t i = commit->removed.count; rc == 0 && i-- > 0;) {
         const struct commit_entry *entry = &commit->removed.entries[i];

@@ -12,7 +12,6 @@
 #include <unistd.h>
 
 #include "base/array.h"
-#include "base/clock.h"
 #include "base/mem.h"
 #include "console/tool.h"
 #include "transfer/copy/copy.h"
@@ -43,11 +42,6 @@ void commits_fini(struct commits *commits)
     free(commits->manifests.all);
     free(commits->kept.all);
     free(commits->removals.all);
-}
-
-static int no_memory(struct fs *repo)
-{
-    return fs_fail(repo, -ENOMEM, FS_COMMITS, "%s", strerror(ENOMEM));
 }
 
 static int add_number(struct commit_numbers *list, uint64_t number)
@@ -110,10 +104,7 @@ static int read_manifest(struct fs *repo, const char *key,
         return rc;
     if (entry.type != FS_FILE || entry.size > MANIFEST_MAX)
         return fs_fail(repo, -EBADMSG, key, "is damaged: it is no manifest");
-    if ((text = calloc(1, entry.size + 1)) == NULL)
-        return no_memory(repo);
-    if ((rc = fs_stream(repo, &entry, fs_copy_chunk, text)) != 0) {
-        free(text);
+    if ((rc = fs_read_all(repo, &entry, &text)) != 0) {
         if (rc == -EACCES && !repo->ops->is_flat)
             return fs_fail(repo, rc, key,
                            "Permission denied; a manifest is as private as the "
@@ -154,7 +145,7 @@ static int take_removal(struct lister *lister, uint64_t number)
 
     if ((list->count == 0 || list->all[list->count - 1] != number) &&
         add_number(list, number) != 0)
-        return no_memory(lister->records);
+        return fs_fail_memory(lister->records);
     return lister->records->ops->is_flat ? 0 : FS_SKIP;
 }
 
@@ -179,7 +170,7 @@ static int take_name(void *ctx, const struct fs_entry *entry)
         lister->records->ops->remove(lister->records, entry);
     else if (strcmp(key, "aside") == 0)
         return FS_SKIP;
-    return rc == 0 ? 0 : no_memory(lister->records);
+    return rc == 0 ? 0 : fs_fail_memory(lister->records);
 }
 
 /* Kept files may be private. */
@@ -199,7 +190,7 @@ static int list_records(struct lister *lister)
         return rc == -ENOENT ? 0 : rc;
     lister->records = directory_open_below(repo, FS_COMMITS);
     if (lister->records == NULL)
-        return no_memory(repo);
+        return fs_fail_memory(repo);
     lister->records->pass_over = pass_over;
     if ((rc = lister->records->ops->list(lister->records, take_name, lister))) {
         memcpy(repo->error, lister->records->error, sizeof(repo->error));
@@ -217,7 +208,7 @@ static int read_intent(struct commits *commits, uint64_t writer)
 
     if (mem_reserve(&commits->intents, &commits->intent_room,
                     commits->intent_count + 1, sizeof(*commits->intents)) != 0)
-        return no_memory(commits->repo);
+        return fs_fail_memory(commits->repo);
     snprintf(key, sizeof(key), INTENT, writer);
     rc = read_manifest(commits->repo, key,
                        &commits->intents[commits->intent_count]);
@@ -292,7 +283,7 @@ static int write_manifest(struct fs *repo, const char *key,
                         .to = key};
     size_t size = 0;
     char *text = commit_encode(commit, &size);
-    int rc = text == NULL ? no_memory(repo)
+    int rc = text == NULL ? fs_fail_memory(repo)
              : repo->ops->is_flat
                  ? 0
                  : commits_make_directory(repo, FS_COMMITS, 0777);
@@ -359,17 +350,12 @@ bool commits_has_intent(const struct commits *commits, uint64_t writer)
                                     &(struct fs_entry){.key = key}) != -ENOENT;
 }
 
-static void remove_record(struct fs *repo, const char *key)
-{
-    repo->ops->remove(repo, &(struct fs_entry){.key = key, .type = FS_FILE});
-}
-
 void commits_withdraw(struct commits *commits, uint64_t writer)
 {
     char key[KEY_MAX];
 
     snprintf(key, sizeof(key), INTENT, writer);
-    remove_record(commits->repo, key);
+    fs_remove(commits->repo, key, FS_FILE);
 }
 
 static void mark_needed(const struct commits *commits,
@@ -409,14 +395,14 @@ void commits_prune(struct commits *commits, uint64_t oldest)
             mark_needed(commits, &commit, is_needed);
         } else if (rc == 0) {
             snprintf(key, sizeof(key), MANIFEST, number);
-            remove_record(commits->repo, key);
+            fs_remove(commits->repo, key, FS_FILE);
         }
         commit_fini(&commit);
     }
     for (size_t i = 0; rc == 0 && i < commits->kept.count; i++) {
         snprintf(key, sizeof(key), COMMITS_KEPT, commits->kept.all[i]);
         if (!is_needed[i])
-            remove_record(commits->repo, key);
+            fs_remove(commits->repo, key, FS_FILE);
     }
     free(is_needed);
 }

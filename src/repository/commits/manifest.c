@@ -8,13 +8,11 @@
 #include <string.h>
 
 #include "base/array.h"
-#include "base/crc32c.h"
 #include "base/mem.h"
+#include "base/summed.h"
 #include "console/tool.h"
 
 #define MAGIC "capstan-commit 1 "
-#define END_FORMAT "end %08" PRIx32 "\n"
-#define END_SIZE 13
 #define TYPES "dfl" /* by enum fs_type */
 
 constexpr unsigned STATE_SHIFT = 9;
@@ -143,11 +141,7 @@ void commit_staged_key(const struct commit *commit,
 static void write_word(FILE *out, const char *word)
 {
     putc_unlocked(' ', out);
-    for (; *word != '\0'; word++)
-        if ((unsigned char)*word <= ' ' || *word == '%' || *word == 0x7f)
-            fprintf(out, "%%%02X", (unsigned)*word);
-        else
-            putc_unlocked(*word, out);
+    summed_print(out, word, " \x7f");
 }
 
 static void write_list(FILE *out, char sign, const struct commit_list *list)
@@ -175,9 +169,7 @@ static void write_list(FILE *out, char sign, const struct commit_list *list)
 char *commit_encode(const struct commit *commit, size_t *size_out)
 {
     char *text = NULL;
-    size_t size = 0;
-    FILE *out = open_memstream(&text, &size);
-    bool is_whole;
+    FILE *out = open_memstream(&text, size_out);
 
     if (out == NULL)
         return NULL;
@@ -188,15 +180,7 @@ char *commit_encode(const struct commit *commit, size_t *size_out)
             kinds[commit->kind].word, commit->since);
     write_list(out, '+', &commit->names);
     write_list(out, '-', &commit->removed);
-    is_whole = fflush(out) == 0 &&
-               fprintf(out, END_FORMAT, crc32c(0, text, size)) > 0 &&
-               !ferror(out);
-    if (fclose(out) != 0 || !is_whole) {
-        free(text);
-        return NULL;
-    }
-    *size_out = size;
-    return text;
+    return summed_close(out, &text, size_out, "end");
 }
 
 /*
@@ -206,20 +190,7 @@ char *commit_encode(const struct commit *commit, size_t *size_out)
 /* Undo write_word() in place. @return false if it is no name. */
 static bool read_word(char *word)
 {
-    char *to = word;
-
-    for (const char *from = word; *from != '\0'; to++) {
-        unsigned byte = (unsigned char)*from;
-        int used = 1;
-
-        if (byte == '%' &&
-            (sscanf(from, "%%%2x%n", &byte, &used) != 1 || byte - 1 >= 0x7f))
-            return false;
-        *to = (char)byte;
-        from += used;
-    }
-    *to = '\0';
-    return to > word && to - word < PATH_MAX;
+    return summed_unescape(word) && *word != '\0' && strlen(word) < PATH_MAX;
 }
 
 static const char *read_entry(char *line, struct commit *commit)
@@ -281,15 +252,12 @@ const char *commit_decode(char *text, size_t size, struct commit *commit_out)
 {
     struct commit commit = {.text = text};
     const char *wrong = "its checksum is wrong";
-    char end[END_SIZE + 1], *rest = text;
+    char *rest = text;
 
-    if (size > END_SIZE && strlen(text) == size) {
-        size -= END_SIZE;
-        snprintf(end, sizeof(end), END_FORMAT, crc32c(0, text, size));
-        if (strcmp(text + size, end) == 0 && text[size - 1] == '\n') {
-            text[size - 1] = '\0';
-            wrong = read_head(strsep(&rest, "\n"), &commit);
-        }
+    if (strlen(text) == size && summed_check(text, size, "end") &&
+        (size = strlen(text)) > 0 && text[size - 1] == '\n') {
+        text[size - 1] = '\0';
+        wrong = read_head(strsep(&rest, "\n"), &commit);
     }
     while (wrong == NULL && rest != NULL)
         wrong = read_entry(strsep(&rest, "\n"), &commit);

@@ -437,17 +437,11 @@ static void add_alias(struct import *import, const char *repository)
 /* Make a path absolute, without empty names and "."; links are not resolved. */
 static void spell_out(const char *typed, char *path)
 {
-    size_t used = *typed != '/' && getcwd(path, PATH_MAX) && path[1] != '\0'
-                      ? strlen(path)
-                      : 0;
+    char cwd[PATH_MAX];
 
-    path[used] = '\0';
-    for (size_t len; *typed != '\0'; typed += len + (typed[len] == '/')) {
-        len = strcspn(typed, "/");
-        if (len > 1 || (len == 1 && *typed != '.'))
-            snprintf(path + used, PATH_MAX - used, "/%.*s", (int)len, typed);
-        used = strlen(path);
-    }
+    tool_path(path, "/%s/%s", *typed != '/' && getcwd(cwd, PATH_MAX) ? cwd : "",
+              typed);
+    patterns_normalize(path + 1, path + 1);
 }
 
 static void read_aliases(struct import *import, struct capstan_session *session)

@@ -86,7 +86,7 @@ static int add(const struct reader *reader, const struct fs_entry *entry)
     if (is_excluded && !reader->options->keeps_excluded)
         return skip;
     if ((item = inventory_add(reader->inventory, entry)) == NULL)
-        return fs_fail(reader->repo, -ENOMEM, "", "%s", strerror(ENOMEM));
+        return fs_fail_memory(reader->repo);
     item->is_excluded = is_excluded;
     return is_excluded ? skip : 0;
 }
@@ -119,10 +119,7 @@ static int compare(const void *a_p, const void *b_p)
 
 static bool is_below(const struct item *item, const struct item *directory)
 {
-    size_t len = strlen(directory->entry.key);
-
-    return strncmp(item->entry.key, directory->entry.key, len) == 0 &&
-           (item->entry.key[len] == '\0' || item->entry.key[len] == '/');
+    return fs_key_compare_below(item->entry.key, directory->entry.key) == 0;
 }
 
 int inventory_by_age(const void *a_p, const void *b_p)

@@ -641,9 +641,7 @@ static int read_source(struct sync *sync, struct inventory *source_out)
     for (char *key = NULL; (key = argz_next(gaps.keys, gaps.length, key));)
         mark_gap(source_out, key);
     free(gaps.keys);
-    return gaps.is_short
-               ? fs_fail(sync->from, -ENOMEM, "", "%s", strerror(ENOMEM))
-               : rc;
+    return gaps.is_short ? fs_fail_memory(sync->from) : rc;
 }
 
 int pass_list(struct sync *sync, struct inventory *source_out)

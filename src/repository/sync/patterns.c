@@ -26,18 +26,13 @@ struct list_reader {
     bool has_names; /* else patterns */
 };
 
-static int no_memory(void)
-{
-    return tool_fail_memory("sync");
-}
-
 static int add_rule(struct patterns *all, const char *text, bool is_include)
 {
     struct pattern rule = {.is_include = is_include};
 
     if (mem_reserve(&all->rules, &all->room, all->count + 1, sizeof(rule)) ||
         (rule.text = names_composed(text)) == NULL)
-        return no_memory();
+        return tool_fail_memory("sync");
     all->rules[all->count++] = rule;
     all->has_include |= is_include;
     return 0;
@@ -48,7 +43,7 @@ static int add_name(struct patterns *all, const char *text)
     if (mem_reserve(&all->names, &all->name_room, all->name_count + 1,
                     sizeof(*all->names)) != 0 ||
         (all->names[all->name_count] = strdup(text)) == NULL)
-        return no_memory();
+        return tool_fail_memory("sync");
     all->name_count++;
     return 0;
 }
@@ -131,12 +126,12 @@ static int insert(struct patterns *all, char *key)
             return 0;
         }
         if ((node = malloc(sizeof(*node) + strlen(key) + 1)) == NULL)
-            return no_memory();
+            return tool_fail_memory("sync");
         *node =
             (struct listed){memcpy(node + 1, key, strlen(key) + 1), is_above};
         if (tsearch(node, &all->listed, by_key) == NULL) {
             free(node);
-            return no_memory();
+            return tool_fail_memory("sync");
         }
         if (!go_up(key))
             return 0;
@@ -156,8 +151,7 @@ static const char *below(const char *name, const char *top)
                : name;
 }
 
-/* Copy a path to `key` without empty names and "."; `key` may be its start. */
-static void normalize(const char *name, char *key)
+void patterns_normalize(const char *name, char *key)
 {
     char *end = key;
 
@@ -182,7 +176,8 @@ int patterns_anchor(struct patterns *all, const char *source)
         const char *name = tool_remote(all->names[i]);
         const char *rest = below(name, tool_remote(source));
 
-        normalize(rest != name ? rest : below(name, real), all->names[i]);
+        patterns_normalize(rest != name ? rest : below(name, real),
+                           all->names[i]);
         tool_path(key, "%s", all->names[i]);
         if (insert(all, key) != 0)
             return -1;

@@ -38,6 +38,9 @@ struct patterns {
  *  @return 0 or -1. */
 int patterns_take(struct option_each *each, const char *name, const char *text);
 
+/** Copy a path to `key` without empty names and "."; `key` may be its start. */
+void patterns_normalize(const char *name, char *key);
+
 /** Make --files-from's names relative to `source`, as typed.
  *  @return 0 or -1. */
 int patterns_anchor(struct patterns *patterns, const char *source);

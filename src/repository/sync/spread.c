@@ -26,25 +26,11 @@ bool sync_is_large(const struct sync *sync, const struct fs_entry *entry)
                (sync->to->ops->is_flat ? fs_chunk_size(0) : SMALL_MAX);
 }
 
-static void write_word(FILE *script, const char *word)
-{
-    fputc(' ', script);
-    agent_quote(script, word);
-}
-
 static void write_path(FILE *script, const char *path)
 {
     char whole[PATH_MAX];
 
-    write_word(script, realpath(path, whole) != NULL ? whole : path);
-}
-
-static void write_option(FILE *script, const char *option, const char *text)
-{
-    if (text == NULL)
-        return;
-    write_word(script, option);
-    write_word(script, text);
+    agent_word(script, realpath(path, whole) != NULL ? whole : path);
 }
 
 static void write_options(FILE *script, const struct sync_options *options)
@@ -56,9 +42,9 @@ static void write_options(FILE *script, const struct sync_options *options)
             options->is_overwriting ? " --overwrite" : "",
             options->s3.is_requester_paying ? " --requester-pays" : "");
     if (options->may_miss)
-        write_word(script, "--if-exists");
-    write_option(script, "--sse", options->s3.sse);
-    write_option(script, "--sse-kms-key-id", options->s3.kms_key);
+        agent_word(script, "--if-exists");
+    agent_option(script, "--sse", options->s3.sse);
+    agent_option(script, "--sse-kms-key-id", options->s3.kms_key);
 }
 
 static void write_patterns(FILE *script, const struct patterns *patterns)
@@ -66,11 +52,11 @@ static void write_patterns(FILE *script, const struct patterns *patterns)
     for (size_t i = 0; i < patterns->count; i++) {
         const struct pattern *rule = &patterns->rules[i];
 
-        write_option(script, rule->is_include ? "--include" : "--exclude",
+        agent_option(script, rule->is_include ? "--include" : "--exclude",
                      rule->text);
     }
     if (patterns->has_list)
-        write_option(script, "--files-from", "-");
+        agent_option(script, "--files-from", "-");
 }
 
 static void write_input(FILE *script, const struct patterns *patterns)
@@ -109,7 +95,7 @@ static void write_side(FILE *script, const struct fs *side)
         fputs(" capstan:", script);
         agent_quote(script, top);
     } else if (side->ops->is_flat) {
-        write_word(script, top);
+        agent_word(script, top);
     } else {
         write_path(script, top);
     }
@@ -131,12 +117,12 @@ static void write_script(FILE *script, const struct sync *sync, unsigned share,
 void spread_write_helper(FILE *script, const struct sync *sync)
 {
     write_command(script, sync);
-    write_option(script, "--share", HELPER_SHARE);
+    agent_option(script, "--share", HELPER_SHARE);
     write_side(script, sync->from);
     if (helpers_hosts(sync) != NULL)
         write_side(script, sync->to);
     else /* snapshots need no destination */
-        write_word(script, "/dev/null");
+        agent_word(script, "/dev/null");
     fputc('\n', script);
 }
 

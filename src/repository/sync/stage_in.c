@@ -213,7 +213,6 @@ static void resolve(struct view *view, const struct commit_entry *entry)
                             .acls = "",
                             .uid = geteuid(),
                             .gid = getegid()};
-    size_t length = strlen(entry->key);
     struct fs_entry staged;
     char key[PATH_MAX];
 
@@ -245,8 +244,7 @@ static void resolve(struct view *view, const struct commit_entry *entry)
     show(view, &made,
          is_directory && item == NULL &&
              entry + 1 < names->entries + names->count &&
-             strncmp(entry[1].key, entry->key, length) == 0 &&
-             entry[1].key[length] == '/');
+             fs_key_is_below(entry[1].key, entry->key));
 }
 
 /* Show a name that the commit lacks, unless an export has written it. */

@@ -12,6 +12,7 @@
 #include "base/hash.h"
 #include "base/mem.h"
 #include "transfer/fs/acls.h"
+#include "transfer/fs/directory.h"
 #include "transfer/fs/identity.h"
 #include "transfer/fs/walk.h"
 #include "console/show.h"
@@ -235,10 +236,7 @@ static struct manifest_entry entry_of(const char *real,
     return (struct manifest_entry){.path = real + 1,
                                    .text = "",
                                    .etag = "",
-                                   .type = st->type == CAPSTAN_FILE ? FS_FILE
-                                           : st->type == CAPSTAN_SYMLINK
-                                               ? FS_SYMLINK
-                                               : FS_DIRECTORY,
+                                   .type = directory_entry("", st, false).type,
                                    .mode = st->mode,
                                    .uid = st->uid,
                                    .gid = st->gid,

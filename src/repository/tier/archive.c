@@ -21,7 +21,6 @@
 #include "base/clock.h"
 #include "base/crc32c.h"
 #include "base/hash.h"
-#include "base/mem.h"
 #include "base/utf8.h"
 #include "transfer/fs/acls.h"
 #include "transfer/fs/directory.h"
@@ -306,8 +305,7 @@ int archive_manifest(struct archive *archive, struct manifest *manifest)
     size_t size = 0;
     char *text = manifest_encode(manifest, &size);
     struct tm tm;
-    int rc = text != NULL ? begin(archive)
-                          : fs_fail(repo, -ENOMEM, "", "%s", strerror(ENOMEM));
+    int rc = text != NULL ? begin(archive) : fs_fail_memory(repo);
 
     if (rc == 0) {
         find_last(archive, last);
@@ -399,8 +397,7 @@ static int compare_chunk(void *ctx, uint64_t offset, const void *bytes,
     struct copier *copier = &upload->copier;
 
     if (copier_reserve(copier, length + 1) != 0)
-        fs_fail(copier->from, -ENOMEM, upload->entry.key, "%s",
-                strerror(ENOMEM));
+        fs_fail_memory(copier->from);
     else if (fs_read(copier->from, &upload->entry, offset, copier->buffers,
                      length) == 0)
         return memcmp(bytes, copier->buffers, length) == 0

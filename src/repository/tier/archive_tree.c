@@ -43,11 +43,6 @@ struct archive_listing {
     bool is_archive;
 };
 
-static int no_memory(const struct archive_listing *listing)
-{
-    return fs_fail(listing->repo, -ENOMEM, "", "%s", strerror(ENOMEM));
-}
-
 /* Take over an allocated text, or NULL; it is freed with the listing.
  * @return the text, or NULL. */
 static char *keep(struct archive_listing *listing, char *text)
@@ -87,10 +82,7 @@ static bool was_passed(const struct archive_listing *listing, const char *key,
 /* True if the key is CLUSTER/.capstan-archive, or below it. */
 static bool is_own(const char *key)
 {
-    size_t len = strlen("/" FS_MANIFESTS);
-
-    return strncmp(key + CLUSTER_LEN, "/" FS_MANIFESTS, len) == 0 &&
-           strchr("/", key[CLUSTER_LEN + len]) != NULL;
+    return fs_key_compare_below(key + CLUSTER_LEN, "/" FS_MANIFESTS) == 0;
 }
 
 static int hold(struct archive_listing *listing, struct fs_entry entry)
@@ -100,7 +92,7 @@ static int hold(struct archive_listing *listing, struct fs_entry entry)
     if (entry.key == NULL || entry.text == NULL ||
         mem_reserve(&listing->held, &listing->held_room, listing->nheld + 1,
                     sizeof(*listing->held)) != 0)
-        return no_memory(listing);
+        return fs_fail_memory(listing->repo);
     listing->held[listing->nheld++] = (struct held){entry, false};
     listing->is_archive |= is_own(entry.key);
     return 0;
@@ -119,7 +111,7 @@ static int see(void *ctx, const struct fs_entry *entry)
         return 0;
     if (mem_reserve(&listing->passed, &listing->passed_room,
                     listing->npassed + 1, sizeof(*listing->passed)) != 0)
-        return no_memory(listing);
+        return fs_fail_memory(listing->repo);
     listing->passed[listing->npassed++] =
         hash_of(key, entry->type == FS_DIRECTORY);
     return listing->found(listing->ctx, entry);
@@ -133,11 +125,9 @@ static int pass_held_on(const struct archive_listing *listing)
 
     for (size_t i = 0; i < listing->nheld; i++) {
         const struct fs_entry *entry = &listing->held[i].entry;
-        size_t len = strlen(skipped);
-        int rc =
-            strncmp(entry->key, skipped, len) == 0 && entry->key[len] == '/'
-                ? 0
-                : listing->found(listing->ctx, entry);
+        int rc = fs_key_is_below(entry->key, skipped)
+                     ? 0
+                     : listing->found(listing->ctx, entry);
 
         if (rc < 0)
             return rc;
@@ -156,7 +146,7 @@ static int add_name(struct archive_listing *listing, struct archive_name name)
 
     if (name.entry.path == NULL ||
         mem_reserve(&tree->names, &tree->room, tree->count + 1, sizeof(name)))
-        return no_memory(listing);
+        return fs_fail_memory(listing->repo);
     tree->names[tree->count++] = name;
     return 0;
 }
@@ -181,13 +171,14 @@ static int add_described(void *ctx, const struct manifest_entry *entry)
 
 static int read_manifest(struct archive_listing *listing, struct fs_entry entry)
 {
-    char *text = keep(listing, mem_calloc(1, entry.size + 1));
     struct fs *repo = listing->repo;
-    int rc = text != NULL ? fs_stream(repo, &entry, fs_copy_chunk, text)
-                          : no_memory(listing);
+    char *text;
+    int rc = fs_read_all(repo, &entry, &text);
 
     if (rc == 0)
-        rc = manifest_decode(text, entry.size, add_described, listing);
+        rc = keep(listing, text) != NULL
+                 ? manifest_decode(text, entry.size, add_described, listing)
+                 : fs_fail_memory(repo);
     if (rc == -EBADMSG)
         fs_fail(repo, rc, entry.key, "is damaged, or of a later release");
     if (rc != -EBADMSG && rc != -ENOMEDIUM &&
@@ -225,7 +216,7 @@ static int read_manifests(struct archive_listing *listing)
     int rc = 0;
 
     if (all == NULL)
-        return no_memory(listing);
+        return fs_fail_memory(listing->repo);
     for (size_t i = 0; i < listing->nheld; i++) {
         const struct fs_entry *entry = &listing->held[i].entry;
 
@@ -370,7 +361,7 @@ static int find_hard_links(const struct archive_listing *listing)
         mem_calloc(listing->nheld, sizeof(struct archive_name *));
 
     if (firsts == NULL)
-        return no_memory(listing);
+        return fs_fail_memory(listing->repo);
     for (size_t i = 0; i < tree->count; i++) {
         struct archive_name *name = &tree->names[i], **first;
 
@@ -427,10 +418,9 @@ static int show_all(const struct archive_listing *listing)
     for (size_t i = 0; i < tree->count; i++) {
         struct archive_name *name = &tree->names[i];
         const char *path = name->entry.path;
-        size_t len = strlen(skipped);
         int rc;
 
-        if (len > 0 && strncmp(path, skipped, len) == 0 && path[len] == '/')
+        if (fs_key_is_below(path, skipped))
             name->is_shown = false;
         if ((rc = name->is_shown ? show(listing, name) : 0) < 0)
             return rc;
@@ -464,7 +454,7 @@ static int list(struct fs *repo, fs_found_fn *found, void *ctx)
     int rc;
 
     if ((tree->listing = listing) == NULL)
-        return fs_fail(repo, -ENOMEM, "", "%s", strerror(ENOMEM));
+        return fs_fail_memory(repo);
     *listing = (struct archive_listing){
         .tree = tree, .repo = repo, .found = found, .ctx = ctx};
     if ((rc = tree->plain->list(repo, see, listing)) != 0)

@@ -7,13 +7,11 @@
 #include <string.h>
 
 #include "base/array.h"
-#include "base/crc32c.h"
 #include "base/mem.h"
 #include "base/rights.h"
+#include "base/summed.h"
 
 #define HEAD "capstan manifest 1\n"
-#define END "end %08" PRIx32 "\n"
-#define END_LEN 13
 #define TYPES "dfl" /* by enum fs_type */
 
 const char manifest_readme[] =
@@ -46,25 +44,10 @@ const char manifest_readme[] =
     "The last\n"
     "line has the CRC32C of all lines before it.\n";
 
-static void print_field(FILE *out, const char *text, char end)
+static void print_field(FILE *out, const char *text)
 {
-    for (; *text != '\0'; text++)
-        if ((unsigned char)*text < ' ' || *text == '%')
-            fprintf(out, "%%%02X", (unsigned char)*text);
-        else
-            putc(*text, out);
-    putc(end, out);
-}
-
-/* Close a memory stream. @return its text, or NULL. */
-static char *close_stream(FILE *out, char **text_p)
-{
-    bool is_short = ferror(out);
-
-    if (fclose(out) == 0 && !is_short)
-        return *text_p;
-    free(*text_p);
-    return NULL;
+    summed_print(out, text, "");
+    putc('\t', out);
 }
 
 static char *line_of(const struct manifest_entry *entry)
@@ -75,15 +58,15 @@ static char *line_of(const struct manifest_entry *entry)
 
     if (out == NULL)
         return NULL;
-    print_field(out, entry->path, '\t');
+    print_field(out, entry->path);
     fprintf(out, "%c\t%04" PRIo32 "\t%" PRId64 "\t%" PRIu64 "\t%08" PRIx32 "\t",
             TYPES[entry->type], entry->mode, entry->mtime_ns, entry->size,
             entry->crc);
-    print_field(out, entry->text, '\t');
-    print_field(out, entry->etag, '\t');
-    print_field(out, entry->acls, '\t');
+    print_field(out, entry->text);
+    print_field(out, entry->etag);
+    print_field(out, entry->acls);
     fprintf(out, "%" PRIu32 ":%" PRIu32 "\n", entry->uid, entry->gid);
-    return close_stream(out, &line);
+    return summed_close(out, &line, &size, NULL);
 }
 
 static void limit_readers(struct manifest *manifest,
@@ -136,27 +119,15 @@ char *manifest_encode(struct manifest *manifest, size_t *size_out)
     for (size_t i = 0; i < manifest->count; i++)
         if (i == 0 || strcmp(lines[i - 1], lines[i]) != 0)
             fputs(lines[i], out);
-    if (fflush(out) == 0)
-        fprintf(out, END, crc32c(0, text, *size_out));
-    return close_stream(out, &text);
+    return summed_close(out, &text, size_out, "end");
 }
 
-/* Cut the next field off, and resolve %XX in it. @return NULL: none is left. */
+/* Cut the next field off, and resolve %XX in it. @return NULL: none is left, or it is damaged. */
 static char *take_field(char **line_p)
 {
-    char *field = strsep(line_p, "\t"), *to = field;
+    char *field = strsep(line_p, "\t");
 
-    for (const char *from = field; from != NULL && *from != '\0'; to++) {
-        bool is_escape =
-            *from == '%' && strspn(from + 1, "0123456789ABCDEF") >= 2;
-
-        *to = is_escape ? (char)strtoul((char[]){from[1], from[2], 0}, NULL, 16)
-                        : *from;
-        from += is_escape ? 3 : 1;
-    }
-    if (to != NULL)
-        *to = '\0';
-    return field;
+    return field != NULL && summed_unescape(field) ? field : NULL;
 }
 
 /* Parse one line. Further fields, of later releases, are ignored. */
@@ -182,21 +153,19 @@ static bool decode_line(char *line, struct manifest_entry *entry)
     if (line == NULL ||
         sscanf(line, "%" SCNu32 ":%" SCNu32, &entry->uid, &entry->gid) != 2)
         entry->uid = entry->gid = RIGHTS_NO_ID;
-    return fs_key_is_valid(entry->path) && strlen(entry->path) < PATH_MAX;
+    return entry->acls != NULL && fs_key_is_valid(entry->path) &&
+           strlen(entry->path) < PATH_MAX;
 }
 
 int manifest_decode(char *text, size_t size, manifest_entry_fn *take, void *ctx)
 {
     struct manifest_entry entry;
-    char end[END_LEN + 1], *line;
+    char *line;
     int rc = 0;
 
-    if (size < strlen(HEAD) + END_LEN || strncmp(text, HEAD, strlen(HEAD)) != 0)
+    if (!summed_check(text, size, "end") ||
+        strncmp(text, HEAD, strlen(HEAD)) != 0)
         return -EBADMSG;
-    snprintf(end, sizeof(end), END, crc32c(0, text, size - END_LEN));
-    if (strcmp(text + size - END_LEN, end) != 0)
-        return -EBADMSG;
-    text[size - END_LEN] = '\0';
     text += strlen(HEAD);
     while (rc == 0 && (line = strsep(&text, "\n")) != NULL && *line != '\0')
         rc = decode_line(line, &entry) ? take(ctx, &entry) : -EBADMSG;

@@ -16,7 +16,6 @@
 
 #include <capstan/inode.h>
 
-#include "base/clock.h"
 #include "base/number.h"
 #include "base/own_xattrs.h"
 #include "base/rng.h"

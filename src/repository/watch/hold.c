@@ -11,7 +11,6 @@
 #include "repository/watch/hold.h"
 
 #include <errno.h>
-#include <time.h>
 
 #include <capstan/cache.h>
 #include <capstan/inode.h>
@@ -30,13 +29,12 @@ struct inodes {
 
 struct holds {
     pthread_t thread;
+    struct thread_stop has_ended;
     pthread_mutex_t lock; /* over the rest, and the use of the session */
-    pthread_cond_t has_ended;
     struct capstan_session *session;
     struct inodes kept, snapshots;
     uint64_t bytes; /* the held files', which stand for the size of a save */
     uint64_t free_bytes;
-    bool is_over;
 };
 
 static void add(struct inodes *list, uint64_t ino)
@@ -69,6 +67,7 @@ static void renew(struct holds *holds)
     struct capstan_lease_call *call;
     struct capstan_statfs space;
 
+    pthread_mutex_lock(&holds->lock);
     if (capstan_statfs(holds->session, &space) == 0)
         holds->free_bytes = space.free_bytes;
     if (holds->free_bytes < holds->bytes + holds->bytes / 2)
@@ -77,21 +76,16 @@ static void renew(struct holds *holds)
                                      holds->kept.count, &call) == 0)
         while (capstan_lease_call_test(&call, NULL) == -EINPROGRESS)
             capstan_session_wait(holds->session, 100000);
+    pthread_mutex_unlock(&holds->lock);
 }
 
 static void *keep(void *arg)
 {
     struct holds *holds = arg;
-    struct timespec due;
 
-    pthread_mutex_lock(&holds->lock);
-    while (!holds->is_over) {
-        due = thread_due(NS_PER_SEC);
-        if (pthread_cond_timedwait(&holds->has_ended, &holds->lock, &due) != 0)
-            renew(holds);
-    }
+    while (!thread_stop_wait(&holds->has_ended, NS_PER_SEC))
+        renew(holds);
     empty_snapshots(holds);
-    pthread_mutex_unlock(&holds->lock);
     return NULL;
 }
 
@@ -104,7 +98,7 @@ static struct holds *holds_create(struct tool_place place)
         tool_session_open(&place, &holds->session) == TOOL_OK) {
         capstan_session_set_mount(holds->session);
         pthread_mutex_init(&holds->lock, NULL);
-        thread_cond_init(&holds->has_ended);
+        thread_stop_init(&holds->has_ended);
         if (pthread_create(&holds->thread, NULL, keep, holds) == 0)
             return holds;
         capstan_session_close(&holds->session);
@@ -168,11 +162,8 @@ int hold_take(struct cutter *cutter, struct cut *cut)
             holds->bytes -= old->entry.size;
         pthread_mutex_unlock(&holds->lock);
     }
-    if (holds != NULL) {
-        pthread_mutex_lock(&holds->lock);
+    if (holds != NULL)
         renew(holds);
-        pthread_mutex_unlock(&holds->lock);
-    }
     return 0;
 }
 
@@ -237,10 +228,7 @@ void hold_release(struct cut *cut)
         free(item->held);
         item->held = NULL;
     }
-    pthread_mutex_lock(&holds->lock);
-    holds->is_over = true;
-    pthread_cond_signal(&holds->has_ended);
-    pthread_mutex_unlock(&holds->lock);
+    thread_stop_raise(&holds->has_ended);
     pthread_join(holds->thread, NULL);
     capstan_session_close(&holds->session);
     free(holds->kept.inos);

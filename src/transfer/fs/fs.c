@@ -101,10 +101,29 @@ int fs_stream(struct fs *repo, struct fs_entry *entry, fs_chunk_fn *take,
     return rc;
 }
 
-int fs_copy_chunk(void *text, uint64_t offset, const void *bytes, size_t length)
+static int copy_chunk(void *text, uint64_t offset, const void *bytes,
+                      size_t length)
 {
     memcpy((char *)text + offset, bytes, length);
     return 0;
+}
+
+int fs_read_all(struct fs *repo, struct fs_entry *entry, char **text_out)
+{
+    char *text = mem_calloc(1, entry->size + 1);
+    int rc = text != NULL ? fs_stream(repo, entry, copy_chunk, text)
+                          : fs_fail_memory(repo);
+
+    if (rc != 0)
+        free(text);
+    *text_out = rc == 0 ? text : NULL;
+    return rc;
+}
+
+int fs_remove(struct fs *repo, const char *key, enum fs_type type)
+{
+    return repo->ops->remove(repo,
+                             &(struct fs_entry){.key = key, .type = type});
 }
 
 int fs_sum_chunk(void *crc_p, uint64_t offset, const void *bytes, size_t length)
@@ -281,14 +300,21 @@ int fs_fail_changed(struct fs *repo, const char *key)
     return fs_fail(repo, -ESTALE, key, "changed meanwhile, and was not copied");
 }
 
-int fs_key_compare_below(const void *key_p, const void *directory)
+int fs_fail_memory(struct fs *repo)
+{
+    return fs_fail(repo, -ENOMEM, "", "%s", strerror(ENOMEM));
+}
+
+bool fs_key_is_below(const char *key, const char *directory)
 {
     size_t length = strlen(directory);
-    const char *key = key_p;
 
-    return strncmp(key, directory, length) == 0 && key[length] == '/'
-               ? 0
-               : fs_key_compare(key, directory);
+    return strncmp(key, directory, length) == 0 && key[length] == '/';
+}
+
+int fs_key_compare_below(const void *key, const void *directory)
+{
+    return fs_key_is_below(key, directory) ? 0 : fs_key_compare(key, directory);
 }
 
 char *fs_hidden_above(const struct fs *repo, const char *key)

@@ -244,8 +244,11 @@ typedef int fs_chunk_fn(void *ctx, uint64_t offset, const void *bytes,
 int fs_stream(struct fs *repo, struct fs_entry *entry, fs_chunk_fn *take,
               void *ctx);
 
-/** Copy the file to the memory at `ctx`, which has room for the entry's size. */
-fs_chunk_fn fs_copy_chunk;
+/** Read a whole file, and add a NUL. @param text_out  to be freed; NULL on failure. */
+int fs_read_all(struct fs *repo, struct fs_entry *entry, char **text_out);
+
+/** Remove a file, or an empty directory. @return as remove(). */
+int fs_remove(struct fs *repo, const char *key, enum fs_type type);
 
 /** Accumulate the file's CRC32C in the uint32_t at `ctx`. */
 fs_chunk_fn fs_sum_chunk;
@@ -260,7 +263,10 @@ bool fs_key_is_valid(const char *key);
 /** Compare keys as strcmp(3) does, but with the slash before all other bytes. */
 int fs_key_compare(const char *a, const char *b);
 
-/** The same, but 0 also if the key lies below the directory. */
+/** True if the key lies below the directory, and is not that itself. */
+bool fs_key_is_below(const char *key, const char *directory);
+
+/** As fs_key_compare(), but 0 also if the key lies below the directory. */
 int fs_key_compare_below(const void *key, const void *directory);
 
 /** The key in `hidden` that is this one, or lies above it; NULL: none. */
@@ -304,6 +310,9 @@ fs_fail(struct fs *repo, int code, const char *key, const char *format, ...);
 
 /** Set `error` to say that the file has changed. @return -ESTALE. */
 int fs_fail_changed(struct fs *repo, const char *key);
+
+/** Fail with -ENOMEM. */
+int fs_fail_memory(struct fs *repo);
 
 /** Join the top and a key, with the stored name of a hidden directory.
  *  @param path  PATH_MAX bytes.
