@@ -62,10 +62,10 @@ src/admin/check     base map net registry console admin/placement admin/status a
 src/repository/commits base console transfer/fs transfer/copy repository/commits
 src/repository/tier    base console admin/status transfer/fs transfer/copy transfer/trees repository/tier capstan
 src/repository/sync    base console admin/deploy dataset transfer/fs transfer/copy repository/commits transfer/trees repository/tier repository/sync capstan
-src/repository/watch   base console admin/deploy transfer/fs transfer/copy repository/commits repository/sync repository/watch capstan
+src/repository/watch   base console admin/deploy transfer/fs transfer/copy repository/commits repository/tier repository/sync repository/watch capstan
 src/repository/backup  base console admin/status transfer/fs transfer/copy transfer/trees repository/tier repository/backup capstan
 src/agents/upkeep   base console admin/placement admin/status admin/ec agents/upkeep capstan
-src/agents/mover    base console admin/status admin/deploy transfer/fs repository/tier agents/mover capstan
+src/agents/mover    base console admin/status admin/deploy transfer/fs transfer/copy repository/tier repository/watch agents/mover capstan
 src/agents/job      base console admin/status admin/deploy loader/format transfer/fs transfer/copy repository/commits repository/tier repository/sync agents/mover agents/job view capstan
 src/tools           base auth map registry loader/format console admin/placement admin/status admin/deploy admin/save admin/ec admin/check agents/upkeep agents/mover agents/job dataset transfer/fs transfer/copy repository/commits transfer/trees repository/tier repository/sync repository/watch repository/backup migrate/exports tools capstan
 src/posix      base posix capstan

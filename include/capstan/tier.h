@@ -200,6 +200,10 @@ int capstan_offer(struct capstan_session *session,
  *  then lets writers wait, also beyond their timeouts. */
 int capstan_promise_room(struct capstan_session *session);
 
+/** Let this session's changes fail with -ENOSPC rather than wait for promised room.
+ *  The export that has promised it must not wait for itself. */
+void capstan_session_ignore_promises(struct capstan_session *session);
+
 /**
  * Pin or unpin a file; a pinned file is not released. Only its owner may. This
  * does not fetch the file.

@@ -56,8 +56,11 @@ static void print_help(const struct tool_command *command,
            "Options (defaults in parentheses):\n",
            command->name, command->operands, command->summary[0] - 'a' + 'A',
            command->summary + 1);
-    for (; rows->name != NULL; rows++)
+    for (; rows->name != NULL; rows++) {
         print_row(rows);
+        if (strchr(rows->help, '\n') != NULL)
+            puts("Further options:");
+    }
     print_row(&help);
 }
 

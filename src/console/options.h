@@ -37,7 +37,7 @@ struct option_row {
     char letter;          /* 0: only the long form */
     const char *name;     /* ends the table when NULL */
     const char *argument; /* its name in --help; NULL for a flag */
-    const char *help;
+    const char *help;     /* a newline at its end closes the usual options */
     enum option_kind kind;
     void *value; /* left alone when the option is not given */
     uint64_t min;

@@ -130,6 +130,8 @@ int tool_session_open(const struct tool_place *place,
         return TOOL_FAILED;
     }
     capstan_session_set_stop(*session_out, tool_interrupted);
+    if (place->ignores_promises)
+        capstan_session_ignore_promises(*session_out);
     return TOOL_OK;
 }
 

@@ -38,6 +38,7 @@ struct tool_place {
     const char *cluster;  /* --cluster */
     const char *root;     /* --root */
     uint64_t timeout_sec; /* --timeout; 0: the library's */
+    bool ignores_promises; /* as capstan_session_ignore_promises() */
 };
 
 /** Rows for an options table (options.h). */

@@ -253,6 +253,7 @@ struct rpc {
     unsigned nheld;
     struct rpc_message *bundles; /* of all links and sessions */
     bool is_bursting;            /* rpc_set_burst() */
+    bool ignores_promises;
     struct rpc_link *links; /* one a target, in the cluster's order; then one in LINK_GONE */
     unsigned nlinks;
     unsigned nwrites; /* the sum of the links' */

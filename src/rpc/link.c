@@ -86,6 +86,11 @@ static void end_call(struct rpc_call *call, int rc, const union proto_rep *rep)
     call->done(call, rc, rep);
 }
 
+void rpc_ignore_promises(struct rpc *rpc)
+{
+    rpc->ignores_promises = true;
+}
+
 static struct rpc_call *first_below(const struct rpc_link *link, uint64_t limit)
 {
     struct rpc_call *call = link->calls;
@@ -686,9 +691,13 @@ static void call_answered(struct rpc_link *link,
     expiry_note_answer(call, header->floor);
     if (rc == -ERR_BUSY) {
         take_text(call, body, header->body);
-        if (strcmp(call->text, PROTO_ROOM_TEXT) ==
-            0) /* no deadline runs then */
+        if (strcmp(call->text, PROTO_ROOM_TEXT) == 0) {
             link->advanced_ns = clock_now(link->rpc->config.clock);
+            if (link->rpc->ignores_promises) {
+                end_call(call, -ENOSPC, NULL);
+                return;
+            }
+        }
         put_off(link, call);
         if (call->losses_max > 0 && (header->flags & PROTO_FLAG_BROKEN))
             call->nbusy--; /* this try counts as lost */

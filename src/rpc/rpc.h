@@ -413,6 +413,10 @@ void rpc_drain(struct rpc *rpc, bool is_draining);
  *  bundles: at the latest when it is cleared, or at rpc_flush(). */
 void rpc_set_burst(struct rpc *rpc, bool is_bursting);
 
+/** End calls with -ENOSPC if they are put off with PROTO_ROOM_TEXT. By default they
+ *  wait, and their deadlines stand still. */
+void rpc_ignore_promises(struct rpc *rpc);
+
 /** Send the bundles that wait for more. rpc_poll() does not. */
 void rpc_flush(struct rpc *rpc);
 

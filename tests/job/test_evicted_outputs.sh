@@ -60,6 +60,12 @@ job 75 "new: is left out" out sh -c 'rm out/patched && mv mnt/run/patched mnt/ru
 for left in scratch/*; do cap down --purge --root "$left"; done
 echo "ok: files that vanish"
 
+for name in held-0 held-1; do mkdir out/.capstan-commits/$name && ln out/result out/.capstan-commits/$name/1; done
+touch -d '8 days ago' out/.capstan-commits/held-0
+job 0 "" out true
+[ "$(cd out/.capstan-commits && echo held-*)" = held-1 ] || fail "held: $(find out -path '*held-*')"
+echo "ok: the held files of a killed job"
+
 # A rescue fetches a file that was moved out of the --out.
 job 75 "kept, although" out mv mnt/run/touched mnt/stray
 gives 0 "all is exported" run --rescue scratch/*

@@ -36,6 +36,17 @@ echo "ok: $((files * 4)) MiB through 72 MiB of scratch"
 runs 1 "full of files that are open" --out large=/run sh -c 'head -c 80M /dev/urandom >mnt/run/file'
 echo "ok: one file that cannot fit"
 
+# A target that is half full gives nameless files no period of grace.
+for host in h1 h2; do "$hosts" run $host sh -c "mount -o remount,size=120m $nvme; head -c 60M /dev/zero >$nvme/ballast"; done
+runs 0 "" --out rewritten=/run sh -ec 'for turn in 1 2 3; do
+    head -c 100k /dev/urandom | tee wanted | dd of=mnt/run/file conv=notrunc status=none
+    capstan commit --wait mnt/run
+    cmp wanted rewritten/file
+done'
+! grep "overwritten faster" "$work/told" || fail "snapshots are lost"
+for host in h1 h2; do "$hosts" run $host sh -c "rm $nvme/ballast; mount -o remount,size=36m $nvme"; done
+echo "ok: snapshots on a scratch that is half full"
+
 on_h1 sh -ec 'mkdir data; for name in same new hidden gone; do echo "$name" >data/$name; done'
 cat >look <<'END'
 ls -i mnt/data/* mnt/run/*/* >inodes

@@ -69,6 +69,10 @@ void capstan_session_set_stop(struct capstan_session *session,
 {
 }
 
+void capstan_session_ignore_promises(struct capstan_session *session)
+{
+}
+
 void capstan_session_set_directory(struct capstan_session *session,
                                    uint64_t ino)
 {

@@ -52,7 +52,7 @@ static void take_bad_path(void *ctx, const char *server, const char *address,
 
 bool up_test_cards(struct up *up)
 {
-    struct tool_place place = {NULL, up->root, 0};
+    struct tool_place place = {.root = up->root};
     struct capstan_session *session;
 
     up->tests_further = false;

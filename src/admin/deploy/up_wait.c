@@ -163,7 +163,7 @@ enum up_outcome up_wait(struct up *up)
 {
     struct capstan_answer *answers;
     struct capstan_session *session;
-    struct tool_place place = {NULL, up->root, 0};
+    struct tool_place place = {.root = up->root};
     enum up_outcome outcome = check_servers(up);
     bool is_whole = true;
 

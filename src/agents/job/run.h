@@ -49,8 +49,7 @@ struct run_path {
     char inside[PATH_MAX]; /* with "capstan:" */
     const char *typed;     /* DIR, if it keeps its own path; else NULL */
     bool is_output, is_import;
-    char origin
-        [CAPSTAN_REPOSITORY_MAX]; /* its name among movers; "": it has none */
+    char origin[CAPSTAN_REPOSITORY_MAX]; /* its name among movers, or "" */
     struct patterns patterns;
     const char *pattern_words[RUN_PATTERNS_MAX]; /* the same, as options */
     unsigned npattern_words;

@@ -57,7 +57,8 @@ uint64_t run_cache_key(const struct run *run)
 /* The files that have an origin. */
 struct cached {
     struct cached_file {
-        uint64_t ino, size; /* `ino` is first, for array_by_number() */
+        uint64_t ino;  /* first, for array_by_number() */
+        uint64_t size; /* 0: it had parts, which a stopped server forgets */
     } *whole;
     size_t count, room;
     uint64_t names; /* with the absent ones */
@@ -68,13 +69,13 @@ static int add_cached(void *ctx, const struct capstan_tier_entry *entry)
     struct cached *cached = ctx;
 
     cached->names++;
-    if (entry->is_absent)
+    if (entry->is_absent && !entry->has_parts)
         return 0;
     if (mem_reserve(&cached->whole, &cached->room, cached->count + 1,
                     sizeof(*cached->whole)) != 0)
         return -ENOMEM;
     cached->whole[cached->count++] =
-        (struct cached_file){entry->ino, entry->size};
+        (struct cached_file){entry->ino, entry->is_absent ? 0 : entry->size};
     return 0;
 }
 
@@ -86,10 +87,10 @@ static void make_room(struct capstan_session *session)
 
     if (capstan_tier_list(session, nullptr, add_cached, &cached) == 0 &&
         eviction_free_bytes(session, &room) == 0)
-        for (size_t i = 0;
-             i < cached.count && room < ROOM_BYTES + cached.names * NAME_BYTES;
-             i++)
-            if (capstan_release(session, cached.whole[i].ino,
+        for (size_t i = 0; i < cached.count; i++)
+            if ((cached.whole[i].size == 0 ||
+                 room < ROOM_BYTES + cached.names * NAME_BYTES) &&
+                capstan_release(session, cached.whole[i].ino,
                                 CAPSTAN_RELEASE_FORCE) == 0)
                 room += cached.whole[i].size;
     free(cached.whole);
@@ -140,9 +141,9 @@ static bool has_same_bytes(const struct capstan_stat *stat,
     char path[2 * PATH_MAX];
     struct stat source;
 
-    if (!old->has_origin || !new->has_origin || old->is_soft != new->is_soft ||
-        old->is_pinned || old->size != new->size ||
-        a->is_archive != b->is_archive ||
+    if (old->state != CAPSTAN_SEALED || !old->has_origin || !new->has_origin ||
+        old->is_soft != new->is_soft || old->is_pinned ||
+        old->size != new->size || a->is_archive != b->is_archive ||
         strcmp(a->repository, b->repository) != 0 ||
         strcmp(a->key, b->key) != 0 || strcmp(a->version, b->version) != 0)
         return false;
@@ -190,8 +191,8 @@ static int reuse_file(void *ctx, const struct walk_entry *entry)
     return 0;
 }
 
-static const struct run_path
-    *due_path; /* a child's work has no argument for it */
+/* A child's work has no argument for it. */
+static const struct run_path *due_path;
 
 static int reuse_files(const struct run *run, int fd)
 {

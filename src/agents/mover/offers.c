@@ -22,14 +22,14 @@
 #include "transfer/fs/directory.h"
 
 constexpr uint64_t LOOK_NS = NS_PER_SEC / 4;
-constexpr uint64_t FORCE_NS =
-    2 * NS_PER_SEC; /* movers make room sooner, if they can */
-constexpr uint64_t TELL_NS =
-    6 * NS_PER_SEC; /* just before writers get ENOSPC */
+/* Movers make room sooner, if they can. */
+constexpr uint64_t FORCE_NS = 2 * NS_PER_SEC;
+/* Just before writers get ENOSPC. */
+constexpr uint64_t TELL_NS = 6 * NS_PER_SEC;
 constexpr uint64_t SWEEP_NS = 5 * NS_PER_SEC;
 constexpr uint64_t PLENTY = 3; /* times the bytes that could be offered */
-constexpr uint64_t GAIN_SHARE =
-    16; /* of the open files' bytes is worth a cut */
+/* This share of the open files' bytes is worth a cut. */
+constexpr uint64_t GAIN_SHARE = 16;
 
 enum outlook { ROOM_COMES, ROOM_IS_OPEN, ROOM_IS_UNEXPORTED };
 
@@ -89,7 +89,9 @@ static void *look_at_targets(void *arg)
 
         if (!is_full || offers->full_ns == 0)
             offers->full_ns = is_full ? tool_now_ns() : 0;
-        if (is_full && offers->outlook == ROOM_COMES)
+        offers->evictor.is_starved =
+            is_full && tool_now_ns() - offers->full_ns >= FORCE_NS;
+        if (offers->evictor.is_starved && offers->outlook == ROOM_COMES)
             capstan_promise_room(offers->session);
         if (!is_full || offers->outlook == ROOM_COMES)
             hopeless_ns = 0;
@@ -119,14 +121,12 @@ static bool must_force(struct watch_evictor *evictor,
                        bool is_failing)
 {
     struct offers *offers = (struct offers *)evictor;
-    uint64_t full_ns = offers->full_ns;
 
     offers->outlook = is_failing                ? ROOM_IS_UNEXPORTED
                       : has_gain(&cutter->seen) ? ROOM_COMES
                                                 : ROOM_IS_OPEN;
-    return full_ns != 0 &&
-           (choice == CHOICE_REST || (offers->outlook == ROOM_COMES &&
-                                      tool_now_ns() - full_ns >= FORCE_NS));
+    return (offers->full_ns != 0 && choice == CHOICE_REST) ||
+           (evictor->is_starved && offers->outlook == ROOM_COMES);
 }
 
 /*
@@ -137,19 +137,13 @@ struct round {
     const struct watch_cuts *cuts;
     struct capstan_session *session;
     char repository[PATH_MAX];
-    uint64_t *inos; /* of the files that have an origin there, ascending */
-    size_t count, room;
+    struct commit_numbers
+        inos; /* of the files that have an origin there, ascending */
 };
 
 static int add_ino(void *ctx, const struct capstan_tier_entry *entry)
 {
-    struct round *round = ctx;
-
-    if (mem_reserve(&round->inos, &round->room, round->count + 1,
-                    sizeof(*round->inos)) != 0)
-        return -ENOMEM;
-    round->inos[round->count++] = entry->ino;
-    return 0;
+    return commit_numbers_add(ctx, entry->ino);
 }
 
 /* A mover must be able to read the repository's copy. */
@@ -161,7 +155,7 @@ static bool lacks_offer(const struct round *round, const struct item *item)
            entry->size > 0 && !item->is_open && !item->is_moving &&
            entry->uid == geteuid() && (entry->mode & S_IRUSR) &&
            (item->has_origin ||
-            ARRAY_FIND(&entry->ino, round->inos, round->count,
+            ARRAY_FIND(&entry->ino, round->inos.all, round->inos.count,
                        array_by_number) == nullptr);
 }
 
@@ -243,17 +237,17 @@ static void offer_files(struct offers *offers, const struct watch_cuts *cuts)
 
     pass_name_place(cuts->committer->commits.repo, round.repository);
     is_listed = capstan_tier_list(round.session, round.repository, add_ino,
-                                  &round) == 0;
-    ARRAY_SORT(round.inos, round.count, array_by_number);
+                                  &round.inos) == 0;
+    ARRAY_SORT(round.inos.all, round.inos.count, array_by_number);
     is_due = cuts->cutter->is_ending
                  ? offers->is_for_all
                  : offers->full_ns != 0 || is_room_short(&round, tree);
-    offers->may_hold |= round.count > 0;
+    offers->may_hold |= round.inos.count > 0;
     for (size_t i = 0; is_listed && i < tree->count && !tool_interrupted(); i++)
         if ((is_due || tree->items[i].has_origin) &&
             lacks_offer(&round, &tree->items[i]))
             offer_file(&round, &tree->items[i]);
-    free(round.inos);
+    free(round.inos.all);
 }
 
 static void tend(struct watch_evictor *evictor, const struct watch_cuts *cuts)
@@ -270,6 +264,8 @@ static void tend(struct watch_evictor *evictor, const struct watch_cuts *cuts)
         offer_files(offers, cuts);
         offers->round_ns = tool_now_ns();
     }
+    if (offers->swept_ns == 0)
+        held_expire(guard.repo);
     if (offers->may_hold &&
         (is_new || tool_now_ns() - offers->swept_ns >= SWEEP_NS)) {
         offers->may_hold = held_sweep(&guard, cuts->cutter->is_ending) > 0;
@@ -286,7 +282,7 @@ struct watch_evictor *offers_start(const struct sync_options *options,
         tool_error("--watch", "%s", strerror(ENOMEM));
         return nullptr;
     }
-    offers->evictor = (struct watch_evictor){must_force, tend};
+    offers->evictor = (struct watch_evictor){must_force, tend, false};
     offers->destination = options->destination;
     offers->is_for_all = is_for_all;
     offers->outlook = ROOM_IS_OPEN;

@@ -131,10 +131,10 @@ void local_read_gather(struct capstan_gather *gather)
     if (cache == nullptr || gather->attempt != nullptr)
         return;
     for (size_t i = 0; i < gather->npieces; i++)
-        if (inode_is_sealed(&gather->pieces[i].file->inode))
+        if (inode_is_frozen(&gather->pieces[i].file->inode))
             is_cold |= read_piece(gather, i, false) == -EAGAIN;
     for (size_t i = 0; i < gather->npieces; i++) {
-        if (!inode_is_sealed(&gather->pieces[i].file->inode))
+        if (!inode_is_frozen(&gather->pieces[i].file->inode))
             continue;
         if (is_cold && !gather->is_local[i])
             read_piece(gather, i, true);

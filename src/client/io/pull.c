@@ -247,7 +247,8 @@ static int begin(struct capstan_request *request)
     if (pull == NULL &&
         (pull = request->pull = mem_calloc(1, sizeof(*pull))) == NULL)
         return -ENOMEM;
-    if (pull->failure[0] != '\0' && pull->uid == file->inode.uid && pull->softness == file->inode.parent &&
+    if (pull->failure[0] != '\0' && pull->uid == file->inode.uid &&
+        pull->softness == file->inode.parent &&
         pull->repository == file->source.repository)
         return -EIO;
     pull->is_active = true;

@@ -104,6 +104,11 @@ static int add_summary(void *ctx, const union proto_rep *rep)
     return 0;
 }
 
+void capstan_session_ignore_promises(struct capstan_session *session)
+{
+    rpc_ignore_promises(session->rpc);
+}
+
 int capstan_promise_room(struct capstan_session *session)
 {
     unsigned n = session->cluster->ntargets;

@@ -44,7 +44,7 @@ void commits_fini(struct commits *commits)
     free(commits->removals.all);
 }
 
-static int add_number(struct commit_numbers *list, uint64_t number)
+int commit_numbers_add(struct commit_numbers *list, uint64_t number)
 {
     if (mem_reserve(&list->all, &list->room, list->count + 1, sizeof(number)))
         return -ENOMEM;
@@ -52,14 +52,10 @@ static int add_number(struct commit_numbers *list, uint64_t number)
     return 0;
 }
 
-static bool has_number(const struct commit_numbers *list, uint64_t number)
-{
-    return ARRAY_FIND(&number, list->all, list->count, array_by_number) != NULL;
-}
-
 bool commits_has_kept(const struct commits *commits, uint64_t id)
 {
-    return has_number(&commits->kept, id);
+    return ARRAY_FIND(&id, commits->kept.all, commits->kept.count,
+                      array_by_number) != NULL;
 }
 
 int commits_find_removed(const struct commits *commits, uint64_t number,
@@ -144,7 +140,7 @@ static int take_removal(struct lister *lister, uint64_t number)
     struct commit_numbers *list = &lister->commits->removals;
 
     if ((list->count == 0 || list->all[list->count - 1] != number) &&
-        add_number(list, number) != 0)
+        commit_numbers_add(list, number) != 0)
         return fs_fail_memory(lister->records);
     return lister->records->ops->is_flat ? 0 : FS_SKIP;
 }
@@ -157,13 +153,15 @@ static int take_name(void *ctx, const struct fs_entry *entry)
     int rc = 0;
 
     if (digits >= 10 && digits <= 18 && key[digits] == '\0')
-        rc = add_number(&lister->commits->manifests, strtoull(key, NULL, 10));
+        rc = commit_numbers_add(&lister->commits->manifests,
+                                strtoull(key, NULL, 10));
     else if (strncmp(key, "kept/", 5) == 0 && entry->type == FS_FILE)
-        rc = add_number(&lister->commits->kept, strtoull(key + 5, NULL, 16));
+        rc = commit_numbers_add(&lister->commits->kept,
+                                strtoull(key + 5, NULL, 16));
     else if (strncmp(key, "removed/", 8) == 0)
         return take_removal(lister, strtoull(key + 8, NULL, 10));
     else if (strlen(key) > 16 && strcmp(key + 16, ".intent") == 0)
-        rc = add_number(&lister->writers, strtoull(key, NULL, 16));
+        rc = commit_numbers_add(&lister->writers, strtoull(key, NULL, 16));
     else if (lister->records->ops->is_flat)
         return 0;
     else if (fs_is_abandoned(entry))
@@ -171,11 +169,6 @@ static int take_name(void *ctx, const struct fs_entry *entry)
     else if (strcmp(key, "aside") == 0)
         return FS_SKIP;
     return rc == 0 ? 0 : fs_fail_memory(lister->records);
-}
-
-/* Kept files may be private. */
-static void pass_over(void *ctx, const struct fs *repo, const char *key)
-{
 }
 
 static int list_records(struct lister *lister)
@@ -191,7 +184,7 @@ static int list_records(struct lister *lister)
     lister->records = directory_open_below(repo, FS_COMMITS);
     if (lister->records == NULL)
         return fs_fail_memory(repo);
-    lister->records->pass_over = pass_over;
+    lister->records->pass_over = fs_pass_over; /* kept files may be private */
     if ((rc = lister->records->ops->list(lister->records, take_name, lister))) {
         memcpy(repo->error, lister->records->error, sizeof(repo->error));
         repo->code = rc;

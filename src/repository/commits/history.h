@@ -35,9 +35,11 @@
 #define COMMITS_ASIDE COMMITS_ASIDE_TOP "/%" PRIu64 "/%s"
 
 struct commit_numbers {
-    uint64_t *all; /* ascending */
+    uint64_t *all; /* ascending in struct commits */
     size_t count, room;
 };
+
+int commit_numbers_add(struct commit_numbers *list, uint64_t number);
 
 /* Set `repo`, and zero the rest. */
 struct commits {

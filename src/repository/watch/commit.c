@@ -31,7 +31,6 @@
 int committer_init(struct committer *committer, struct sync *sync)
 {
     struct commits *commits = &committer->commits;
-    struct commit_numbers *early = &committer->early;
     const char *only = sync->only != NULL ? sync->only : "";
 
     *committer = (struct committer){.sync = sync, .commits.repo = sync->to};
@@ -41,12 +40,10 @@ int committer_init(struct committer *committer, struct sync *sync)
                   only, strlen(only));
     if (commits_load(commits) != 0)
         return sync_fail(sync, sync->to);
-    if ((early->all =
-             mem_calloc(commits->intent_count + 1, sizeof(uint64_t))) == NULL)
-        return tool_fail_memory("sync");
-    for (; early->count < commits->intent_count; early->count++)
-        early->all[early->count] =
-            (uint64_t)commits->intents[early->count].time_ns;
+    for (size_t i = 0; i < commits->intent_count; i++)
+        if (commit_numbers_add(&committer->early,
+                               (uint64_t)commits->intents[i].time_ns) != 0)
+            return tool_fail_memory("sync");
     stage_in_read_base(sync->from, sync->to, &committer->base);
     sync->report.commit = commits->last.number;
     sync->report.kind = commits->last.kind;

@@ -6,7 +6,8 @@
  * A clone would not do, since its seal makes the next save fail.
  *
  * All of this is leased, so a killed watcher leaves nothing. While the cluster
- * lacks room for another save, snapshots are emptied and no lease is renewed.
+ * lacks room for another save, snapshots are emptied and no lease is renewed. But a
+ * job's movers can make that room, so its leases end only if writers starve.
  */
 #include "repository/watch/hold.h"
 
@@ -19,30 +20,20 @@
 #include "base/mem.h"
 #include "base/thread.h"
 #include "repository/sync/helpers.h"
+#include "repository/watch/watch.h"
 
 #define TIMEOUT_SEC 3 /* a silent target must not cost the others' leases */
-
-struct inodes {
-    uint64_t *inos;
-    size_t count, room;
-};
 
 struct holds {
     pthread_t thread;
     struct thread_stop has_ended;
     pthread_mutex_t lock; /* over the rest, and the use of the session */
     struct capstan_session *session;
-    struct inodes kept, snapshots;
+    const struct watch_evictor *evictor; /* may be NULL */
+    struct commit_numbers kept, snapshots;
     uint64_t bytes; /* the held files', which stand for the size of a save */
     uint64_t free_bytes;
 };
-
-static void add(struct inodes *list, uint64_t ino)
-{
-    if (mem_reserve(&list->inos, &list->room, list->count + 1, sizeof(ino)) ==
-        0)
-        list->inos[list->count++] = ino;
-}
 
 /* Free the snapshots' room at once, rather than when their leases end. */
 static void empty_snapshots(struct holds *holds)
@@ -50,7 +41,7 @@ static void empty_snapshots(struct holds *holds)
     while (holds->snapshots.count > 0) {
         struct capstan_file *file;
         int rc = capstan_inode_open(
-            holds->session, holds->snapshots.inos[--holds->snapshots.count],
+            holds->session, holds->snapshots.all[--holds->snapshots.count],
             CAPSTAN_OPEN_WRITE | CAPSTAN_OPEN_TRUNCATE, &file, NULL);
 
         if (rc == 0)
@@ -60,22 +51,30 @@ static void empty_snapshots(struct holds *holds)
     }
 }
 
+static void lease(struct holds *holds)
+{
+    struct capstan_lease_call *call;
+
+    if (capstan_keep_open_start(holds->session, holds->kept.all,
+                                holds->kept.count, &call) == 0)
+        while (capstan_lease_call_test(&call, NULL) == -EINPROGRESS)
+            capstan_session_wait(holds->session, 100000);
+}
+
 /* Renew the leases if there is room. Asking for that also makes each target
  * keep removed files until the next renewal. */
 static void renew(struct holds *holds)
 {
-    struct capstan_lease_call *call;
     struct capstan_statfs space;
+    bool is_short;
 
     pthread_mutex_lock(&holds->lock);
     if (capstan_statfs(holds->session, &space) == 0)
         holds->free_bytes = space.free_bytes;
-    if (holds->free_bytes < holds->bytes + holds->bytes / 2)
+    if ((is_short = holds->free_bytes < holds->bytes + holds->bytes / 2))
         empty_snapshots(holds);
-    else if (capstan_keep_open_start(holds->session, holds->kept.inos,
-                                     holds->kept.count, &call) == 0)
-        while (capstan_lease_call_test(&call, NULL) == -EINPROGRESS)
-            capstan_session_wait(holds->session, 100000);
+    if (!is_short || (holds->evictor != NULL && !holds->evictor->is_starved))
+        lease(holds);
     pthread_mutex_unlock(&holds->lock);
 }
 
@@ -89,14 +88,16 @@ static void *keep(void *arg)
     return NULL;
 }
 
-static struct holds *holds_create(struct tool_place place)
+static struct holds *holds_create(const struct sync *sync)
 {
+    struct tool_place place = sync->options.place;
     struct holds *holds = mem_calloc(1, sizeof(*holds));
 
     place.timeout_sec = TIMEOUT_SEC;
     if (holds != NULL &&
         tool_session_open(&place, &holds->session) == TOOL_OK) {
         capstan_session_set_mount(holds->session);
+        holds->evictor = sync->evictor;
         pthread_mutex_init(&holds->lock, NULL);
         thread_stop_init(&holds->has_ended);
         if (pthread_create(&holds->thread, NULL, keep, holds) == 0)
@@ -146,15 +147,15 @@ int hold_take(struct cutter *cutter, struct cut *cut)
         if (item->state != ITEM_DUE || item->entry.type != FS_FILE ||
             fs_is_temporary(item->entry.key))
             continue;
-        if (holds == NULL && (holds = cut->holds = holds_create(
-                                  cutter->sync->options.place)) == NULL)
+        if (holds == NULL &&
+            (holds = cut->holds = holds_create(cutter->sync)) == NULL)
             return -1;
         if ((item->held = mem_calloc(1, sizeof(*item->held))) == NULL)
             return tool_fail_memory("--watch");
         item->held->source = item->entry;
         old = inventory_find(&cutter->last->tree, item->entry.key);
         pthread_mutex_lock(&holds->lock);
-        add(&holds->kept, item->entry.ino);
+        commit_numbers_add(&holds->kept, item->entry.ino);
         holds->bytes += item->entry.size;
         if (old != NULL && old->state == ITEM_DONE &&
             old->entry.ino == item->entry.ino &&
@@ -182,7 +183,8 @@ bool hold_has_room(struct cutter *cutter, const struct cut *cut)
     return has_room;
 }
 
-/* The copy is a temporary file in the source's top, whose name is then removed. */
+/* The copy is a temporary file in the source's top, whose name is then removed. It stays
+ * open until it is leased: a target that is short of room gives no period of grace. */
 void hold_snapshot(struct cutter *cutter, struct cut *cut, struct item *item)
 {
     struct sync *sync = cutter->sync;
@@ -194,23 +196,29 @@ void hold_snapshot(struct cutter *cutter, struct cut *cut, struct item *item)
                             .delegate = helpers_copy,
                             .ctx = sync};
     struct fs_entry made = held->source;
+    struct capstan_file *open = NULL;
     struct capstan_stat st;
 
     file_sweep(&(struct side){sync->session}, tool_remote(sync->from->top));
     copy.from.is_opened_by_ino = held->commit.end == 0;
     copy.from.mode = 0600;
     made.ino = copy_stage(&copier, &copy) == 0 ? copy.out.ino : 0;
-    if (made.ino != 0 && find_version(sync->session, &made, &st) == 0) {
+    if (made.ino != 0 && find_version(sync->session, &made, &st) == 0 &&
+        capstan_inode_open(sync->session, made.ino, CAPSTAN_OPEN_READ, &open,
+                           NULL) == 0) {
         made.mark = 0;
         made.is_snapshot = true;
         held->source = made;
         held->commit.outlives_save = false;
+        copy_discard(&copier, &copy);
         pthread_mutex_lock(&cut->holds->lock);
-        add(&cut->holds->kept, st.ino);
-        add(&cut->holds->snapshots, st.ino);
+        commit_numbers_add(&cut->holds->kept, st.ino);
+        commit_numbers_add(&cut->holds->snapshots, st.ino);
+        lease(cut->holds);
         pthread_mutex_unlock(&cut->holds->lock);
     }
     copy_discard(&copier, &copy);
+    capstan_file_close(&open);
     copier_fini(&copier);
 }
 
@@ -231,8 +239,8 @@ void hold_release(struct cut *cut)
     thread_stop_raise(&holds->has_ended);
     pthread_join(holds->thread, NULL);
     capstan_session_close(&holds->session);
-    free(holds->kept.inos);
-    free(holds->snapshots.inos);
+    free(holds->kept.all);
+    free(holds->snapshots.all);
     free(holds);
     cut->holds = NULL;
 }

@@ -46,8 +46,7 @@ struct watch {
     uint64_t start_ns;                     /* of the last export */
     uint64_t look_ns, append_ns, retry_ns; /* when these are due */
     uint64_t spent_ns;                     /* by the last look */
-    unsigned spoils,
-        failures; /* exports in a row that were spoiled, or failed */
+    unsigned spoils, failures;             /* of exports in a row */
     bool was_overtaken, has_seen_hint, has_desk;
     struct capstan_session *desk_session;
     uint64_t place; /* stage_in_hash_place() */
@@ -522,7 +521,8 @@ static int commit_last(struct watch *watch)
                    cut->ticket);
         if (rc >= 0 && cut->emptied == NULL)
             tend(watch, cut);
-        watch->cutter.is_outrun = true;
+        watch->cutter.is_outrun =
+            i + 2 < SPOILS_MAX; /* a snapshot can be lost */
         cut_destroy(&watch->cutter, &cut, NULL);
     }
     if (rc == -ESTALE)
@@ -587,6 +587,7 @@ static int watch_init(struct watch *watch, struct sync *sync)
                          .only = sync->only,
                          .parent = sync->parent,
                          .helpers = sync->helpers,
+                         .evictor = sync->evictor,
                          .unread_said = sync->unread_said,
                          .lock = PTHREAD_MUTEX_INITIALIZER};
     progress_start(&eye->progress, 0);

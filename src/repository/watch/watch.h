@@ -24,6 +24,7 @@ struct watch_evictor {
                        bool is_failing);
     /** Called whenever no export runs, and after the last. */
     void (*tend)(struct watch_evictor *evictor, const struct watch_cuts *cuts);
+    _Atomic bool is_starved; /* writers have waited for room for seconds */
 };
 
 /** Export until `capstan down` or a signal.

@@ -255,7 +255,7 @@ void reaper_remove(struct reaper *reaper, uint64_t ino, uint64_t holder,
 
 void reaper_keep(struct reaper *reaper, uint64_t ino, uint64_t holder)
 {
-    if (has_short_lease(reaper, ino) &&
+    if ((orphans_reasons(&reaper->leases, ino) & (ORPHAN_SHORT | 1u << ORPHAN_HELD)) &&
         lease(reaper, (struct orphan_key){ino, ORPHAN_REPORTED, holder}))
         orphans_end(&reaper->leases, (struct orphan_key){ino, ORPHAN_GRACE, 0});
 }

@@ -16,10 +16,10 @@
 #include "base/own_cluster.h"
 #include "console/options.h"
 #include "migrate/exports/journal.h"
+#include "agents/mover/offers.h"
 #include "repository/sync/helpers.h"
 #include "repository/sync/stage_in.h"
 #include "repository/tier/origin.h"
-#include "agents/mover/offers.h"
 #include "tools/commands/commands.h"
 
 #define JOBS 8
@@ -312,6 +312,7 @@ int cmd_sync(const struct tool_command *command, int argc, char **argv)
     if (rc == OPTIONS_RUN) {
         ignore_signals(options);
         tool_catch_interrupts();
+        options->place.ignores_promises = options->is_from_cluster;
         if (options->is_watching && options->is_on_demand &&
             (sync.evictor = offers_start(options, keeps_cache)) == NULL)
             rc = TOOL_FAILED;

@@ -6,6 +6,7 @@
 #include "transfer/copy/held.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -14,8 +15,12 @@
 
 #include <capstan/tier.h>
 
+#include "base/clock.h"
+#include "base/format.h"
 #include "transfer/copy/copy.h"
 #include "transfer/fs/directory.h"
+
+constexpr int64_t EXPIRY_NS = 7 * 86400 * NS_PER_SEC;
 
 static int link_file(struct fs *repo, const char *from, const char *to)
 {
@@ -119,8 +124,7 @@ static int sweep_file(void *ctx, const struct fs_entry *entry)
 
     snprintf(key, sizeof(key), "%s/%s", sweep->top, entry->key);
     if (is_needed(sweep, key, strtoull(entry->key, nullptr, 16)) ||
-        repo->ops->remove(repo,
-                          &(struct fs_entry){.key = key, .type = FS_FILE}) != 0)
+        fs_remove(repo, key, FS_FILE) != 0)
         sweep->staying++;
     return 0;
 }
@@ -135,9 +139,40 @@ size_t held_sweep(const struct origin_guard *guard, bool is_over)
     snprintf(top, sizeof(top), HELD_KEY, guard->writer);
     held = directory_open_below(repo, top);
     rc = held != nullptr ? held->ops->list(held, sweep_file, &sweep) : -ENOMEM;
+    if (sweep.staying > 0 && !repo->ops->is_flat)
+        utimensat(AT_FDCWD, held->top, nullptr, 0);
     fs_close(held);
     if (rc == 0 && sweep.staying == 0 && !repo->ops->is_flat)
-        repo->ops->remove(repo,
-                          &(struct fs_entry){.key = top, .type = FS_DIRECTORY});
+        fs_remove(repo, top, FS_DIRECTORY);
     return sweep.staying + (rc != 0 && rc != -ENOENT);
+}
+
+static int expire(void *records_p, const struct fs_entry *entry)
+{
+    struct fs *records = records_p;
+    bool is_flat = records->ops->is_flat;
+    const char *slash = strchr(entry->key, '/');
+
+    if (strncmp(entry->key, HELD_PREFIX, strlen(HELD_PREFIX)) != 0 ||
+        ((is_flat || slash == nullptr) &&
+         entry->mtime_ns > (int64_t)clock_wall(clock_real()) - EXPIRY_NS))
+        return is_flat ? 0 : FS_SKIP;
+    if (slash != nullptr && entry->type == FS_FILE)
+        fs_remove(records, entry->key, FS_FILE);
+    if (!is_flat)
+        fs_remove(records,
+                  FORMATTED("%.*s", (int)strcspn(entry->key, "/"), entry->key),
+                  FS_DIRECTORY);
+    return 0;
+}
+
+void held_expire(struct fs *repo)
+{
+    struct fs *records = directory_open_below(repo, FS_COMMITS);
+
+    if (records == nullptr)
+        return;
+    records->pass_over = fs_pass_over; /* other users' */
+    records->ops->list(records, expire, records);
+    fs_close(records);
 }

@@ -33,4 +33,8 @@ int held_move_origin(const struct origin_guard *guard,
  *  @param is_over  no program has a file open any more. @return how many stay. */
 size_t held_sweep(const struct origin_guard *guard, bool is_over);
 
+/** Remove the held files of killed jobs: those that no sweep has seen for a week, or
+ *  in S3, that are as old. */
+void held_expire(struct fs *repo);
+
 #endif

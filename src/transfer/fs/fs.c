@@ -120,6 +120,10 @@ int fs_read_all(struct fs *repo, struct fs_entry *entry, char **text_out)
     return rc;
 }
 
+void fs_pass_over(void *ctx, const struct fs *repo, const char *key)
+{
+}
+
 int fs_remove(struct fs *repo, const char *key, enum fs_type type)
 {
     return repo->ops->remove(repo,

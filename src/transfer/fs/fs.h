@@ -258,6 +258,9 @@ fs_chunk_fn fs_sum_chunk;
 int fs_verify(struct fs *repo, struct fs_entry *entry, uint64_t size,
               uint32_t crc);
 
+/** A `pass_over` that says nothing. */
+void fs_pass_over(void *ctx, const struct fs *repo, const char *key);
+
 bool fs_key_is_valid(const char *key);
 
 /** Compare keys as strcmp(3) does, but with the slash before all other bytes. */
