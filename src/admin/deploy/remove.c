@@ -119,6 +119,7 @@ void deploy_remove_agents(const char *root)
             strcmp(entry->d_name, JOB_CACHE) == 0 ||
             fnmatch(JOB_REPORT "*", entry->d_name, 0) == 0 ||
             fnmatch("sync-watch.??????", entry->d_name, 0) == 0 ||
+            fnmatch("node-cache.*", entry->d_name, 0) == 0 ||
             (strncmp(entry->d_name, "mover-", 6) == 0 &&
              strspn(entry->d_name + 6, "0123456789abcdef") == 8))
             unlinkat(dirfd(dir), entry->d_name, 0);
