@@ -128,6 +128,23 @@ void capstan_session_keep_grants(struct capstan_session *session, int event_fd);
 bool capstan_session_expects_recalls(const struct capstan_session *session);
 
 /**
+ * Give a session that is no mount's such a cache of its own, before its first request. The
+ * cache works only while the program looks up many names, and is emptied afterwards.
+ * While capstan_session_expects_recalls(), a thread must call capstan_session_poll_recalls().
+ *
+ * @return 0 or -ENOMEM.
+ */
+int capstan_session_fetch_ahead(struct capstan_session *session, size_t bytes);
+
+/** Answer the recalls that have come, without waiting.
+ *  @return after how many microseconds to call again; 0: none are expected. */
+uint32_t capstan_session_poll_recalls(struct capstan_session *session);
+
+/** Give up the leases of that cache for good, so that no change waits for a program that
+ *  ends. This takes 0.1 s at most. */
+void capstan_session_end_grants(struct capstan_session *session);
+
+/**
  * Have `ended` called before inodes change that grants may cover, whether by another
  * client or by these sessions. It runs in any of their threads, and must not call
  * the library. A `count` of 0 stands for all inodes.

@@ -139,10 +139,11 @@ struct capstan_session {
     unsigned mount_lease_ms;    /* that lookups by a directory's number ask for */
     uint64_t mount_leased_ns;   /* the end of the last one's lease, or 0 */
     uint64_t mount_victim;      /* capstan_session_expect_victim() */
-    struct capstan_grants *grants; /* borrowed; or NULL */
-    /* With grants: end a call from their cache, if that is possible. */
+    struct capstan_grants *grants; /* borrowed unless `owns_grants`; or NULL */
+    /* While grants are used: end a call from their cache, if that is possible. */
     bool (*answer)(struct capstan_session *session, struct cli_call *call);
     void (*will_ask)(void);        /* or NULL */
+    bool owns_grants;              /* capstan_session_fetch_ahead() */
     bool keeps_grants;             /* it takes their recalls */
     bool has_cached_answer;        /* a call has ended since the last turn */
     struct capstan_file *files;       /* open ones */

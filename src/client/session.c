@@ -23,7 +23,7 @@
 #include "client/files/file.h"
 #include "client/files/lock.h"
 #include "client/files/orphans.h"
-#include "client/grants/grants.h"
+#include "client/grants/cache.h"
 #include "client/io/gather.h"
 #include "client/io/io.h"
 #include "client/io/local_read.h"
@@ -330,6 +330,8 @@ void capstan_session_close(struct capstan_session **session_p)
     io_bounces_free(session);
     if (cli_is_ours(session)) /* a child goes on with its parent's passes */
         passes_put(&session->passes);
+    if (session->owns_grants)
+        capstan_grants_destroy(&session->grants);
     cli_dirs_destroy(&session->dirs);
     free(session->leased);
     free(session->own_hints);

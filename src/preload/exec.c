@@ -96,6 +96,8 @@ static int start(const struct launch *launch, char *const env[])
     char *variable = px_cwd_variable();
 
     px_fds_share();
+    if (launch->call < SPAWN)
+        px_end_grants();
     return variable != NULL ? call_with(launch, env, variable)
                             : call_real(launch, env);
 }

@@ -122,6 +122,9 @@ void px_warn_once(enum px_warning kind, const char *text);
 /** A file was opened: have its lease renewed. The session's lock is held. */
 void px_keep_files(void);
 
+/** The program is about to end or to be replaced: let no other client wait for it. */
+void px_end_grants(void);
+
 /** Say once that a call needs a mount. @return rc. */
 long px_needs_mount(const char *what, long rc);
 

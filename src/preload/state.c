@@ -8,6 +8,7 @@
  *
  * While files are open, a thread renews their leases, so that they survive their
  * removal by another client. The thread ends a few seconds after the last close.
+ * While the session caches attributes, another thread answers the servers' recalls.
  *
  * Possible failure modes are: no libcapstan or no cluster file (calls fail with EIO,
  * for ENOENT would deny a file that exists; the reason is logged once);
@@ -34,6 +35,8 @@
 #include <sys/stat.h>
 #include <unistd.h>
 
+#define CACHE_BYTES ((size_t)32 << 20) /* names and attributes of 50,000 files */
+
 static struct {
     pthread_mutex_t lock;
     struct capstan_session *session;
@@ -44,7 +47,8 @@ static struct {
     bool has_switched;  /* to other rights, ever */
     bool has_failed;    /* and said why */
     bool has_told_sealed;
-    bool is_renewing; /* the thread for that runs */
+    atomic_bool is_renewing; /* the thread for that runs */
+    atomic_bool is_listening; /* the thread for recalls runs */
     bool has_ended;   /* our destructor has run */
     struct px_way *way; /* what the session is used for; or NULL */
     mode_t mask;
@@ -81,6 +85,8 @@ static int open_session(void)
     if ((why_not = px_client_load()) == NULL)
         rc = capstan_session_open(&options, &state.session);
     px_making_end();
+    if (rc == 0 && (rc = capstan_session_fetch_ahead(state.session, CACHE_BYTES)) != 0)
+        capstan_session_close(&state.session);
     if (rc == 0) {
         capstan_session_keep_files(state.session);
         state.pid = getpid();
@@ -97,22 +103,35 @@ static int open_session(void)
     return rc == -ENOENT || rc == -ENOTDIR ? -EIO : rc;
 }
 
-/* While the program is in a call, that call's turns renew the leases. */
-static void *renew_leases(void *unused)
+/* Renew the leases, or take the recalls, for as long as that is needed. While the program
+ * is in a call, that call's turns do both. */
+static void *keep_session(void *ctx)
 {
+    atomic_bool *is_running = ctx;
+
     for (uint32_t us = 1; us != 0; thread_sleep(us * NS_PER_US)) {
         pthread_mutex_lock(&state.lock);
-        us = state.has_ended ? 0 : capstan_session_renew(state.session);
-        state.is_renewing = us != 0;
+        if (state.has_ended)
+            us = 0;
+        else if (is_running == &state.is_renewing)
+            us = capstan_session_renew(state.session);
+        else
+            us = capstan_session_poll_recalls(state.session);
+        *is_running = us != 0;
         pthread_mutex_unlock(&state.lock);
     }
     return NULL;
 }
 
+static void start_keeping(atomic_bool *is_running)
+{
+    if (!*is_running && !state.has_ended)
+        *is_running = thread_start(NULL, keep_session, is_running) == 0;
+}
+
 void px_keep_files(void)
 {
-    if (!state.is_renewing && !state.has_ended)
-        state.is_renewing = thread_start(NULL, renew_leases, NULL) == 0;
+    start_keeping(&state.is_renewing);
 }
 
 /* A program that has become somebody else acts as that. */
@@ -179,6 +198,9 @@ void px_leave(void)
 {
     if (state.way != NULL)
         note_way_out();
+    if (!state.is_listening && state.session != NULL &&
+        capstan_session_expects_recalls(state.session))
+        start_keeping(&state.is_listening);
     pthread_mutex_unlock(&state.lock);
     is_inside = false;
 }
@@ -301,7 +323,7 @@ static void in_child(void)
     px_forget_readers();
     px_queue_forget();
     px_aio_forget();
-    state.is_renewing = false;
+    state.is_renewing = state.is_listening = false;
     if (state.session != NULL) /* frees; the fabric is the parent's */
         capstan_session_close(&state.session);
     is_inside = false;
@@ -363,6 +385,16 @@ static void sync_names(void)
     px_leave();
 }
 
+void px_end_grants(void)
+{
+    struct capstan_session *session;
+
+    if (state.is_listening && px_enter(&session) == 0) {
+        capstan_session_end_grants(session);
+        px_leave();
+    }
+}
+
 /* exit(3) closes files, and a close makes what was written durable. */
 [[gnu::destructor]] static void end(void)
 {
@@ -373,6 +405,7 @@ static void sync_names(void)
         return;
     px_close_files();
     sync_names();
+    px_end_grants();
     pthread_mutex_lock(&state.lock); /* libfabric's destructor comes next */
     state.has_ended = true;
     pthread_mutex_unlock(&state.lock);

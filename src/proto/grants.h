@@ -20,6 +20,7 @@
 #define GRANT_LEASE_NS                                                         \
     NS_PER_SEC /* at the mount, from the start of its request */
 #define GRANT_GROUP 64u
+#define GRANT_KNOWN_END UINT64_MAX /* in GRANT_CONFIRM: the lease is given up */
 #define GRANT_SCOPE_MAX 4u
 #define GRANT_ENTRY_SIZE                                                       \
     10u /* in GRANT_CONFIRM: u64 grant_entry_key(), u16 ms */

@@ -50,6 +50,7 @@ rights="geteuid=1 getegid=1"
 takes create empty sendmsg=1 getpid=2 "$rights" "$descriptor"
 takes write small sendmsg=2 getpid=3 geteuid=2 getegid=2 "$offset" "$descriptor"
 takes read small sendmsg=1 getpid=3 "$offset" "$rights" "$descriptor"
-for each in stat find unlink; do
-    takes $each empty sendmsg=1 getpid=1 "$rights"
+for each in stat find; do # attributes are fetched ahead
+    takes $each empty getpid=1 "$rights"
 done
+takes unlink empty sendmsg=1 getpid=1 "$rights"

@@ -1,7 +1,7 @@
 # SPDX-License-Identifier: BSD-3-Clause
 """What grants save, and what they cost others. Requests are counted at the servers.
 
-Usage: grants.py CAPSTAN WORK, where WORK has the mounts default, cached, many.* and old.*
+Usage: grants.py CAPSTAN WORK PRELOAD, where WORK has the mounts default, cached, many.* and old.*
 """
 import contextlib
 import ctypes
@@ -21,7 +21,7 @@ from typing import Any
 
 import numpy
 
-CAPSTAN, WORK = sys.argv[1:3]
+CAPSTAN, WORK, PRELOAD = sys.argv[1:4]
 DEFAULT, CACHED = f"{WORK}/default", f"{WORK}/cached"
 QUIET_SEC = 2.2  # after another client's change, until a grant is given again
 TARGETS = 4
@@ -181,6 +181,34 @@ def attributes_come_in_pages() -> None:
             os.stat(f"{CACHED}/{name}/{i}").st_size for i in range(1000)))
         print(f"1,000 first stats in {name}: {count} requests")
         assert sizes == list(range(1000)) and count < limit
+
+
+def the_preload_library_fetches_ahead() -> None:
+    """Its cache shows each change, also one that has passed the stopped program."""
+    def sizes() -> int:
+        assert program.stdin and program.stdout
+        print(file=program.stdin, flush=True)
+        return int(program.stdout.readline())
+
+    script = """import os, sys
+for _ in sys.stdin:
+    print(sum(os.stat("/capstan/more/" + name).st_size for name in os.listdir("/capstan/more")),
+          flush=True)"""
+    with subprocess.Popen([sys.executable, "-c", script], env={**os.environ, "LD_PRELOAD": PRELOAD},
+                          stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as program:
+        count, total = counted("requests", sizes), sum(range(1000))
+        print(f"1,000 first stats under the preload library: {count} requests")
+        assert count < 500 and sizes() == total
+        os.truncate(f"{DEFAULT}/more/1", 5000)
+        assert sizes() == (total := total + 4999)
+        os.unlink(f"{DEFAULT}/more/500")
+        assert sizes() == (total := total - 500)
+        program.send_signal(signal.SIGSTOP)
+        try:
+            os.rename(f"{DEFAULT}/many/7", f"{DEFAULT}/more/900")
+        finally:
+            program.send_signal(signal.SIGCONT)
+        assert sizes() == total - 900 + 7
 
 
 def a_picture_costs_one_read() -> None:
@@ -345,7 +373,8 @@ def a_stopped_mount_is_passed() -> None:
 
 for check in (a_create_is_one_request, a_new_directory_needs_no_lookups,
               second_import_is_cheap, second_status_is_cheap,
-              attributes_come_in_pages, a_picture_costs_one_read,
+              attributes_come_in_pages, the_preload_library_fetches_ahead,
+              a_picture_costs_one_read,
               a_busy_neighbor_leaves_a_large_file_cached,
               old_clients_cause_recalls, many_mounts_answer,
               old_replies_displace_no_new_ones, a_links_attributes_are_current,

@@ -24,5 +24,5 @@ if [ -n "$previous" ]; then
     mount_up "$work/old.$PREVIOUS_RELEASE"
 fi
 capstan=$ours
-CAPSTAN_ROOT=$root /usr/bin/python3 "$top_srcdir/tests/mount/grants.py" "$capstan" "$work" ||
-    fail "$(cat "$work/mount.log")"
+CAPSTAN_ROOT=$root /usr/bin/python3 "$top_srcdir/tests/mount/grants.py" "$capstan" "$work" \
+    "$preload" || fail "$(cat "$work/mount.log")"

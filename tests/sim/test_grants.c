@@ -2,11 +2,11 @@
 /*
  * Mounts that cache under grants are never stale.
  *
- * Two mounts and a plain client work on *counters*: sizes, owners, rights, attributes and names
+ * Two mounts and a program work on *counters*: sizes, owners, rights, attributes and names
  * that only ever go up, with one writer at a time. A read must not give less than any
  * client had seen or written when it began. Seeds differ in lost messages, stopped
- * listeners, kills, takeovers, timeouts and the sizes of the tables. Planted faults must
- * be found.
+ * listeners, kills, takeovers, timeouts, the sizes of the tables, and in whether the
+ * program has a cache. Planted faults must be found.
  *
  *     test_grants [SEED [COUNT]]
  */
@@ -24,7 +24,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 
-#define WORKERS 4u  /* 0 and 1 are one mount, 2 another, 3 none */
+#define WORKERS 4u  /* 0 and 1 are one mount, 2 another, 3 the program */
 #define LISTENER 4u /* and the next */
 #define SETS 2u     /* of counters */
 #define STEPS 250u
@@ -396,7 +396,7 @@ static int read_rights(struct capstan_session *session,
     unsigned least = *value_inout;
     int rc;
 
-    if (session->grants == NULL) /* it may use old rights for a second */
+    if (session->answer == NULL) /* it may use old rights for a second */
         capstan_session_forget(session);
     if (least > 0 && look_as_member((struct member){session, least - 1},
                                     counter->dir) == 0) {
@@ -516,7 +516,15 @@ static void work(struct capstan_session *session)
             if (counters[i].is_taken || rng_below(&sim.rng, 4) == 0)
                 check(worker, &counters[i]);
         sim_run(&sim, rng_below(&sim.rng, step % 8 ? NS_PER_MS : NS_PER_SEC));
+        if (session->owns_grants && session->answer != NULL) {
+            capstan_session_poll_recalls(session);
+        } else if (session->owns_grants && step % 4 == 0) {
+            capstan_session_forget(session);
+            session->answer = cache_answer_call; /* as after many lookups */
+        }
     }
+    if (session->owns_grants)
+        capstan_session_end_grants(session);
 }
 
 static uint64_t make(uint64_t dir, const char *name, enum capstan_type type)
@@ -606,6 +614,9 @@ static bool run_seed(void)
         sim_make_narrow(&sim, true);
     mounts_add(&sim, 0, 2, LISTENER, seed % 7 == 0 ? 3000 : 1 << 20);
     mounts_add(&sim, 2, 1, LISTENER + 1, 1 << 20);
+    if (fault == SOUND && seed % 5 < 3 &&
+        capstan_session_fetch_ahead(sim.clients[WORKERS - 1], 1 << 20) != 0)
+        abort();
     for (unsigned i = 0; i < SETS * KINDS; i++)
         make_counter(i);
     for (unsigned i = 0; i < WORKERS; i++) {
@@ -796,6 +807,76 @@ static bool trees_are_cheap(void)
     return is_right;
 }
 
+/* Look at a directory until the session's own cache answers. @return true if it does. */
+static bool fill_own_cache(struct capstan_session *program, uint64_t dir)
+{
+    uint64_t before = 0;
+
+    if (capstan_session_fetch_ahead(program, 1 << 20) != 0)
+        abort();
+    capstan_session_set_cred(program,
+                             &(struct capstan_cred){.is_checked = true});
+    for (unsigned i = 0; i < 5; i++) {
+        before = program->started;
+        if (list_and_look(program, dir, 0) != NEIGHBOURS)
+            return false;
+    }
+    return program->started == before;
+}
+
+static uint64_t token_of(const struct capstan_session *session, uint64_t dir)
+{
+    return cache_target(session->grants, cli_home(session, dir))->token;
+}
+
+/* A change waits for no program that has ended. The next program takes the place of an
+ * idle one, but not that of an idle mount. */
+static bool programs_leave_nothing_behind(void)
+{
+    const struct capstan_change mode = {.valid = CAPSTAN_SET_MODE,
+                                        .mode = 0711};
+    struct capstan_session *mount, *idle, *ended;
+    uint64_t dir, began_ns, tokens[2];
+    char name[NAME_ROOM];
+    bool is_right;
+
+    grants_max = 1000;
+    sim_init(&sim, &(struct sim_config){.seed = 1,
+                                        .ntargets = 1,
+                                        .nclients = WORKERS + 1,
+                                        .stripe_size = STRIPE});
+    mounts_add(&sim, 0, 1, LISTENER, 1 << 20);
+    mount = sim.clients[0];
+    dir = make(CAPSTAN_ROOT, "files", CAPSTAN_DIRECTORY);
+    for (unsigned i = 0; i < NEIGHBOURS; i++)
+        make(dir, name_of_count(i, name), CAPSTAN_FILE);
+    is_right = list_and_look(mount, dir, 0) == NEIGHBOURS;
+    sim_run(&sim, 3 * NS_PER_SEC);
+    is_right &= fill_own_cache(idle = sim.clients[1], dir);
+    tokens[0] = token_of(mount, dir);
+    tokens[1] = token_of(idle, dir);
+    sim_run(&sim, 3 * NS_PER_SEC);
+    is_right &= fill_own_cache(ended = sim.clients[2], dir);
+    capstan_session_end_grants(ended);
+    began_ns = sim.clock.now_ns;
+    is_right &=
+        capstan_inode_setattr(sim.clients[WORKERS - 1], dir, &mode, NULL) == 0;
+    is_right &=
+        sim.clock.now_ns - began_ns < NS_PER_SEC / 4 && count_recalls() == 0;
+    is_right &= list_and_look(mount, dir, 0) == NEIGHBOURS;
+    is_right &= list_and_look(idle, dir, 0) == NEIGHBOURS;
+    sim_run(&sim, NS_PER_SEC);
+    is_right &=
+        token_of(mount, dir) == tokens[0] && token_of(idle, dir) != tokens[1];
+    mounts_stop();
+    sim_fini(&sim);
+    is_right &= mounts_free() == 0;
+    if (!is_right)
+        puts("FAIL: a program caches nothing, delays a change, or keeps its "
+             "place");
+    return is_right;
+}
+
 #define HARD_FILES 256u /* of each mount */
 
 static void hard_name(unsigned creator, unsigned i, char name[NAME_ROOM])
@@ -891,6 +972,7 @@ int main(int argc, char **argv)
     is_right &= holds_only_after_mounts();
     is_right &= files_leave_rights_granted();
     is_right &= trees_are_cheap();
+    is_right &= programs_leave_nothing_behind();
     is_right &= shared_directory_is_cheap();
     for (enum fault planted = SOUND + 1; planted < FAULTS; planted++)
         is_right &= is_found(planted);

@@ -17,6 +17,7 @@
 
 #include "base/umask.h"
 #include "client/files/names.h"
+#include "client/grants/grants.h"
 #include "client/io/first_write.h"
 
 #include <string.h>
@@ -58,7 +59,7 @@ int cli_inherit(struct capstan_session *session, const struct inode *dir,
 void cli_stat_restrict(const struct capstan_session *session,
                        const struct inode *inode, struct capstan_stat *stat)
 {
-    if (stat != NULL && session->grants != NULL && inode->type == INODE_DIR &&
+    if (stat != NULL && cli_is_mount(session) && inode->type == INODE_DIR &&
         (inode->mode & ALL_SEARCH) != (stat->mode & ALL_SEARCH))
         stat->mode |= CAPSTAN_MODE_RESTRICTED;
 }

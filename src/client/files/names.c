@@ -282,7 +282,7 @@ static int unlink_call(struct capstan_session *session,
     };
 
     /* The target need not recall our grant of an inode that the request names. */
-    if (only == 0 && session->grants != NULL)
+    if (only == 0 && session->answer != NULL)
         call.req.unlink.only = cli_grants_guess(session, call.target, name->parent, cli_text(name));
     if (cli_call(session, &call, deadline_ns) == -ERR_FROZEN && call.req.unlink.only != only) {
         call.req.unlink.only = only;

@@ -233,8 +233,7 @@ static bool has_pass(struct capstan_session *session,
 
 static void take(struct rpc_call *rpc, int rc, const union proto_rep *reply);
 
-/* Answer a call from the cache, or else make it ask for a grant if it can have one. */
-static bool answer_call(struct capstan_session *session, struct cli_call *call)
+bool cache_answer_call(struct capstan_session *session, struct cli_call *call)
 {
     struct capstan_grants *grants = session->grants;
     struct cli_granted *granted = &call->granted;
@@ -613,6 +612,6 @@ void capstan_session_use_grants(struct capstan_session *session,
 
     session->grants = grants;
     session->hints = &grants->hints;
-    session->answer = answer_call;
+    session->answer = cache_answer_call;
     rpc_track(session->rpc, &tracker, grants);
 }

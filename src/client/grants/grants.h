@@ -1,7 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
  * A mount's cache of answers, under grants that the servers recall
- * (proto/grants.h). All sessions of the mount share it.
+ * (proto/grants.h). All sessions of the mount share it. The preload library's session
+ * has one of its own, and counts as a mount while it uses that.
  *
  * It lies below the calls of call.h, so whatever is built on those uses it. A cached
  * answer is the one that the target would give now.
@@ -14,6 +15,11 @@
 #define CAPSTAN_CLIENT_GRANTS_H
 
 #include "client/session/call.h"
+
+static inline bool cli_is_mount(const struct capstan_session *session)
+{
+    return session->grants != NULL && !session->owns_grants;
+}
 
 /**
  * After a mount's lookup: fetch more of the directory from that target, if it was

@@ -21,6 +21,9 @@
 
 #define LISTEN_NS                                                              \
     (NS_PER_SEC / 4) /* leases end a little later at the targets */
+#define POLL_US 2000u
+#define CONFIRM_POLL_US 100u
+#define END_NS (NS_PER_SEC / 10)
 
 void listener_wake(const struct capstan_grants *grants)
 {
@@ -125,7 +128,7 @@ static void on_confirmed(struct rpc_call *call, int rc,
     pthread_mutex_lock(&grants->lock);
     target = cache_target(grants, call->target);
     assert(target->is_confirming && grants->nconfirming > 0);
-    if (rc == 0)
+    if (rc == 0 && !grants->has_ended)
         apply(grants, target, &rep->grant_confirm);
     target->is_confirming = false;
     grants->nconfirming--;
@@ -151,7 +154,7 @@ static struct grant_target *take_due(struct capstan_session *session)
     target->is_confirming = true;
     grants->nconfirming++;
     target->confirm_req = (struct proto_req_grant_confirm){
-        target->token, target->known,
+        target->token, grants->has_ended ? GRANT_KNOWN_END : target->known,
         list_lent(target, clock_now(session->clock))};
     target->confirm =
         (struct rpc_call){.target = target->id,
@@ -213,7 +216,59 @@ bool capstan_session_expects_recalls(const struct capstan_session *session)
 
     pthread_mutex_lock(&grants->lock);
     expects = grants->has_work || grants->nconfirming > 0 ||
-              clock_now(session->clock) < grants->lease_ns + LISTEN_NS;
+              (grants->lease_ns != 0 &&
+               clock_now(session->clock) < grants->lease_ns + LISTEN_NS);
     pthread_mutex_unlock(&grants->lock);
     return expects;
+}
+
+/*
+ * A session's own cache. Only the session's owner uses it, so it needs no lock here.
+ */
+
+int capstan_session_fetch_ahead(struct capstan_session *session, size_t bytes)
+{
+    struct capstan_grants *grants;
+
+    if (capstan_grants_create(bytes, &grants) != 0)
+        return -ENOMEM;
+    capstan_session_use_grants(session, grants);
+    session->answer = NULL;
+    session->owns_grants = session->keeps_grants = true;
+    return 0;
+}
+
+uint32_t capstan_session_poll_recalls(struct capstan_session *session)
+{
+    struct capstan_grants *grants = session->grants;
+
+    capstan_session_progress(session);
+    if (capstan_session_expects_recalls(session))
+        return grants->nconfirming > 0 ? CONFIRM_POLL_US : POLL_US;
+    /* Without a lease, the program may not have met any target yet. */
+    if (clock_now(session->clock) < grants->counted_ns + NS_PER_SEC)
+        return POLL_US;
+    session->answer = NULL;
+    for (const struct grant_target *at = grants->targets; at != NULL;
+         at = at->hh.next)
+        cache_revoke_all(grants, at->id);
+    return 0;
+}
+
+void capstan_session_end_grants(struct capstan_session *session)
+{
+    struct capstan_grants *grants = session->grants;
+    uint64_t now = clock_now(session->clock);
+
+    if (session->answer == NULL || cli_enter(session) != 0)
+        return;
+    session->answer = NULL;
+    grants->has_ended = true;
+    for (struct grant_target *at = grants->targets; at != NULL;
+         at = at->hh.next)
+        if (now < at->lease_ns + LISTEN_NS && at->token != 0)
+            listener_call(grants, at);
+    while ((grants->has_work || grants->nconfirming > 0) &&
+           clock_now(session->clock) < now + END_NS)
+        cli_turn(session, now + END_NS);
 }

@@ -11,6 +11,10 @@
  *
  * A small directory has too few names at each target for that. So while programs look up
  * the files that they have listed, as `ls -l` and `rm -r` do, listings bring attributes.
+ *
+ * A program that is killed or stopped delays the changes of others until its leases end.
+ * So a session's own cache is used only from BURST_LOOKUPS lookups in a second on.
+ * Opens, and the directories on a path, do not count.
  */
 #include "client/grants/cache.h"
 
@@ -18,6 +22,7 @@
 
 #define MISSES_FOR_NAMES 2u
 #define FOUND_MIN 3u
+#define BURST_LOOKUPS 32u
 #define ENTRIES_PER_LOOKUP 16u /* that cost as much in a page */
 #define ENTRIES_MAX 32768u     /* at one target; more would crowd the cache */
 #define SMALL_ENTRIES_MAX 128u /* at one target */
@@ -105,7 +110,7 @@ bool cli_grants_list_fully(struct capstan_session *session, uint16_t target,
     union proto_rep rep;
     bool is_full;
 
-    if (grants == NULL)
+    if (session->answer == NULL)
         return false;
     pthread_mutex_lock(&grants->lock);
     node = cache_node(grants, target, grant_names_of(dir), false);
@@ -124,6 +129,23 @@ bool cli_grants_list_fully(struct capstan_session *session, uint16_t target,
     return is_full;
 }
 
+static void count_lookup(struct capstan_session *session,
+                         const struct cli_call *lookup)
+{
+    struct capstan_grants *grants = session->grants;
+    uint64_t now = clock_now(session->clock);
+
+    if (lookup->rc != 0 || lookup->opcode != PROTO_OP_lookup ||
+        grants->has_ended)
+        return;
+    if (now >= grants->counted_ns + NS_PER_SEC) {
+        grants->counted_ns = now;
+        grants->nlookups = 0;
+    }
+    if (++grants->nlookups == BURST_LOOKUPS)
+        session->answer = cache_answer_call;
+}
+
 void cli_grants_prefetch(struct capstan_session *session,
                          const struct cli_call *lookup, uint64_t deadline_ns)
 {
@@ -133,6 +155,10 @@ void cli_grants_prefetch(struct capstan_session *session,
     struct grant_node *node;
     uint32_t nfound = 0;
 
+    if (session->answer == NULL) {
+        count_lookup(session, lookup);
+        return;
+    }
     pthread_mutex_lock(&grants->lock);
     node = cache_node(grants, lookup->target, grant_names_of(page.dir),
                       lookup->granted.is_new);
@@ -178,7 +204,7 @@ void cli_grants_list_made(struct capstan_session *session,
     struct grant_node *node = NULL;
     bool is_first;
 
-    if (grants == NULL || dir != grants->made_dir)
+    if (!cli_is_mount(session) || dir != grants->made_dir)
         return;
     pthread_mutex_lock(&grants->lock);
     target = cache_target(grants, lookup->target);

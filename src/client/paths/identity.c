@@ -8,6 +8,7 @@
 
 #include "base/log.h"
 #include "client/cli.h"
+#include "client/grants/grants.h"
 #include "client/paths/dirs.h"
 #include "client/session/passes.h"
 
@@ -77,7 +78,7 @@ void capstan_session_set_cred(struct capstan_session *session,
         set_groups(&session->cred, cred->groups, cred->ngroups);
     }
     /* Leases on directories' rights are given to one user. */
-    if (session->cred.uid != former && session->grants == NULL &&
+    if (session->cred.uid != former && !cli_is_mount(session) &&
         session->dirs != NULL)
         cli_dirs_drop(session->dirs);
     session->set_groups = NULL;

@@ -29,10 +29,11 @@ struct take_args {
     uint64_t asked_ns; /* a directory's lease counts from before the request */
 };
 
-/* A mount asks each time: its cache, which is recalled, or else the server. */
+/* An answer under a grant brings no lease. So such a session asks each time: its cache,
+ * which is recalled, or else the server. */
 static uint64_t attrs_until_ns(const struct take_args *args)
 {
-    return args->session->grants != NULL ? 0 : args->asked_ns + CLI_DIRS_TTL_NS;
+    return args->session->answer != NULL ? 0 : args->asked_ns + CLI_DIRS_TTL_NS;
 }
 
 /* The replies of LOOKUP and GETATTR are alike. */

@@ -2,7 +2,8 @@
 /*
  * A key's record lists its holders by their place in the table. A place is used
  * again only after its lease has ended, so an outdated entry costs one needless
- * revocation at most.
+ * revocation at most. A mount keeps its place until the table is full. A program under
+ * the preload library empties its cache soon after its lease, so its place is free then.
  *
  * A key that a client has changed gets no grant for others for QUIET_NS. So a
  * directory in which many clients work pays for one recall. Until its changes have
@@ -609,17 +610,26 @@ uint64_t grants_leases_awaited(const struct grants *grants)
  * Holders.
  */
 
-/* Take the place of the holder whose lease ended first, if that has ended. */
+/* A program's session is its own listener. */
+static bool is_spare(const struct grants *grants, const struct holder *holder,
+                     uint64_t now)
+{
+    return grants->nholders == GRANT_HOLDERS_MAX
+               ? now >= holder->lease_ns
+               : holder->id == holder->listener &&
+                     now >= holder->lease_ns + LEASE_NS;
+}
+
+/* Take the spare place whose lease ended first. @return NULL if there is none. */
 static struct holder *reuse_place(struct grants *grants, uint64_t now)
 {
-    struct holder *oldest = grants->places[0];
+    struct holder *oldest = NULL;
 
-    for (unsigned i = 1; i < grants->nholders; i++)
-        if (grants->places[i]->lease_ns < oldest->lease_ns)
+    for (unsigned i = 0; i < grants->nholders; i++)
+        if (is_spare(grants, grants->places[i], now) &&
+            (oldest == NULL || grants->places[i]->lease_ns < oldest->lease_ns))
             oldest = grants->places[i];
-    if (now < oldest->lease_ns)
-        return NULL;
-    if (oldest->hh.tbl != NULL)
+    if (oldest != NULL && oldest->hh.tbl != NULL)
         HASH_DEL(grants->by_id, oldest);
     return oldest;
 }
@@ -644,10 +654,10 @@ static struct holder *add_place(struct grants *grants)
 static struct holder *add_holder(struct grants *grants, uint64_t id,
                                  uint64_t now)
 {
-    struct holder *holder = grants->nholders < GRANT_HOLDERS_MAX
-                                ? add_place(grants)
-                                : reuse_place(grants, now);
+    struct holder *holder = reuse_place(grants, now);
 
+    if (holder == NULL && grants->nholders < GRANT_HOLDERS_MAX)
+        holder = add_place(grants);
     if (holder == NULL)
         return NULL;
     holder->id = id;
@@ -683,6 +693,10 @@ int grants_confirm(struct grants *grants, const struct rpc_request *request,
     is_known = req->token == holder->token && req->known <= holder->nrevoked;
     if (is_known && req->known > holder->nconfirmed)
         holder->nconfirmed = req->known;
+    if (req->token == holder->token && req->known == GRANT_KNOWN_END) {
+        holder->nconfirmed = holder->nrevoked;
+        holder->lease_ns = now;
+    }
     holder->listener = request->client;
     *rep = (struct proto_rep_grant_confirm){
         .token = holder->token,
