@@ -400,14 +400,14 @@ static bool make_room(struct relay *relay, uint32_t uid)
     return false;
 }
 
-/* The cache leaves a hundredth of the device free, or a tenth once writers have
+/* The cache leaves 0.5 % of the device free, or a tenth once writers have
  * lacked room. The trash leaves more, so it yields to the cache. */
 static bool has_room(const struct relay *relay,
                      const struct proto_req_pull *req)
 {
     const struct srv_target *target = relay->target;
     unsigned part =
-        fetch_queue_lacked_room(target->fetch_queue, WRITERS_NS) ? 10 : 100;
+        fetch_queue_lacked_room(target->fetch_queue, WRITERS_NS) ? 10 : 200;
     uint64_t needed = req->wanted;
     const struct piece *piece;
     bool has_mover = false;
