@@ -3,11 +3,10 @@
  * The programs of benchmarks/sample_rate. Ranks print the samples a second of
  * all.
  *
- *   serve MIB                      the floor's server: extents of so much
- * memory floor SECONDS BATCH SIZE MIB ADDRESS...   ask those servers for random
- * samples loader SECONDS BATCH DATASET   Capstan's loader with its defaults; 0
- * seconds: one epoch iread SECONDS BATCH SIZE FILE...   BATCH calls of
- * MPI_File_iread_at under way
+ *   serve MIB                                the floor's server, with so much memory
+ *   floor SECONDS BATCH SIZE MIB ADDRESS...  ask those servers for random samples
+ *   loader SECONDS BATCH DATASET             the loader; 0 seconds: one epoch
+ *   iread SECONDS BATCH SIZE FILE...         MPI_File_iread_at, two batches ahead
  *
  * BATCH is a rank's. The floor has what any storage over TCP needs: a request
  * to each server for a batch, two batches ahead, one copy at each end, and a
@@ -216,14 +215,16 @@ static double loader_rate(const struct workload *job)
     return (double)steps * job->batch / took;
 }
 
+/* As many reads are under way as the floor has, and as many warm it up. */
 static double iread_rate(const struct workload *job)
 {
-    static MPI_Request requests[BATCH_MAX];
+    static MPI_Request requests[(AHEAD + 1) * BATCH_MAX];
+    int window = (AHEAD + 1) * job->batch;
     int size = atoi(job->words[0]), nfiles = job->nwords - 1;
-    char *buffer = malloc((size_t)job->batch * (size_t)size);
+    char *buffer = malloc((size_t)window * (size_t)size);
     MPI_File files[SOURCES_MAX];
     MPI_Offset bytes = 0;
-    double took = 0;
+    double start = 0, took = 0;
     long reads = 0;
 
     need(buffer != NULL, "no memory for a batch");
@@ -233,22 +234,22 @@ static double iread_rate(const struct workload *job)
                       MPI_INFO_NULL, &files[i]);
         MPI_File_get_size(files[i], &bytes); /* all are alike */
     }
-    for (int i = 0; i < job->batch; i++) /* the clock waits for connections */
-        MPI_File_read_at(files[i % nfiles], 0, buffer, size, MPI_BYTE,
-                         MPI_STATUS_IGNORE);
-    took = -MPI_Wtime();
-    for (; MPI_Wtime() + took < job->seconds || reads < job->batch; reads++) {
-        long i = reads % job->batch;
+    for (int i = 0; i < window; i++)
+        requests[i] = MPI_REQUEST_NULL;
+    for (long step = 0; reads < window || took < job->seconds; step++) {
+        long i = step % window;
 
-        if (reads >= job->batch)
-            MPI_Wait(&requests[i], MPI_STATUS_IGNORE);
+        MPI_Wait(&requests[i], MPI_STATUS_IGNORE);
         MPI_File_iread_at(files[random() % nfiles],
                           random() % (bytes / size) * size, buffer + i * size,
                           size, MPI_BYTE, &requests[i]);
+        if ((reads = step - window - WARM_STEPS * job->batch) == 0) {
+            MPI_Barrier(MPI_COMM_WORLD);
+            start = MPI_Wtime();
+        }
+        took = MPI_Wtime() - start;
     }
-    for (int i = 0; i < job->batch; i++)
-        MPI_Wait(&requests[i], MPI_STATUS_IGNORE);
-    took += MPI_Wtime();
+    MPI_Waitall(window, requests, MPI_STATUSES_IGNORE);
     for (int i = 0; i < nfiles; i++)
         MPI_File_close(&files[i]);
     free(buffer);
