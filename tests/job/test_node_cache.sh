@@ -11,9 +11,31 @@ program="/usr/bin/python3 $top_srcdir/tests/job/node_cache.py"
 $program make || fail "the dataset"
 capstan index --format raw data/small || fail "the index"
 cp -a data oracle
-# shellcheck disable=SC2086
-as_user capstan run --agent "$hosts agent" --hosts h1,h2 --scratch "$nvme" --targets 1 --import data \
-    mpirun --allow-run-as-root -n 1 $program read "$hosts" || fail "the job"
+cp few/file oracle/few
+
+# job WORDS OPTION...
+job() {
+    words=$1
+    shift
+    # shellcheck disable=SC2086
+    as_user capstan run --agent "$hosts agent" --hosts h1,h2 --scratch "$nvme" --targets 1 "$@" \
+        mpirun --allow-run-as-root -n 1 $program $words
+}
+
+job "read $hosts" --import data || fail "the job that reads"
 for host in h1 h2; do
     soon "$hosts" run $host sh -c "! ls -d $nvme/capstan-job-*/node-cache.*"
 done
+
+job count --import few --json >said 2>&1 && grep -q "\"read_bytes\": $(cat expected)," said ||
+    fail "the report lacks $(cat expected) bytes read: $(cat said)"
+echo "ok: the report counts the cache's reads, and not its filling"
+
+[ -z "${CAPSTAN_TEST_SHORT:-}" ] || exit 0
+for host in h1 h2; do "$hosts" run $host mount -o remount,size=64m "$nvme"; done
+mib=1280
+mkdir out
+cp few/file out/earlier
+job "write $mib" --import few --out out || fail "the job that writes"
+cmp few/file out/earlier || fail "a result that was reversed twice"
+[ "$(find out -maxdepth 1 -name 'step-*' -size 4096k | wc -l)" = $((mib / 4)) ] || fail "results are missing"
