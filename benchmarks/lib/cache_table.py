@@ -20,6 +20,7 @@ CAPSTAN, WORK, *CHOICES = sys.argv[1:]
 STATE = pathlib.Path(os.environ["HOSTS_STATE"])
 REPOSITORY, DISK, POINT = f"{WORK}/mnt", f"{WORK}/data", f"{WORK}/point"
 SCRATCH = int(os.environ.get("SCRATCH", 24)) << 20  # of a node
+SIZE_MAX = int(os.environ.get("MIB", 320)) << 20
 NAMES = 27 << 19  # which RocksDB allocates for each target at its start
 SECONDS = float(os.environ.get("EPOCH_SECONDS", 25))
 LIMIT = float(os.environ.get("LIMIT", 1.5))
@@ -81,15 +82,15 @@ class Result:
 class Row:
     def __init__(self, factor: float, layout: str) -> None:
         self.factor, self.layout = factor, layout
-        self.samples = round(factor * len(NODES) * SCRATCH / epoch.SAMPLE)
+        self.scratch = min(SCRATCH, round(SIZE_MAX / factor / len(NODES)))
+        self.samples = round(factor * len(NODES) * self.scratch / epoch.SAMPLE)
         self.size = self.samples * epoch.SAMPLE
-        self.mbit = min(self.size * 8e-6 / len(NODES) / SECONDS, float(os.environ["MBIT"]))
-        self.epoch_seconds = self.size * 8e-6 / len(NODES) / self.mbit
+        self.mbit = self.size * 8e-6 / len(NODES) / SECONDS
         self.top = f"{REPOSITORY}/{layout}-{factor}"
-        self.terms = [factor, layout, SCRATCH, round(self.mbit, 3)]
+        self.terms = [factor, layout, self.scratch, round(self.mbit, 3)]
 
     def training(self, top: str) -> list[str]:
-        compute = self.epoch_seconds / 50
+        compute = SECONDS / 50
         return [sys.executable, epoch.__file__, self.layout, str(self.samples), str(compute), top]
 
     # Each way prepares the nodes, within the job's time, and returns the job's command.
@@ -104,7 +105,7 @@ class Row:
     def rclone(self) -> list[str]:
         """By default it would read 16 MiB for each sample, and hash a file at each open."""
         on_nodes("sh", "-c", f"""rclone mount {self.top} {POINT} --read-only --config /dev/null \
-            --vfs-cache-mode full --cache-dir {DISK} --vfs-cache-max-size {SCRATCH}B \
+            --vfs-cache-mode full --cache-dir {DISK} --vfs-cache-max-size {self.scratch}B \
             --vfs-cache-poll-interval 200ms --buffer-size 0 --vfs-fast-fingerprint --no-checksum \
             --log-file {WORK}/said &
             until mountpoint -q {POINT}; do kill -0 $! || exit; sleep 0.05; done""")
@@ -125,10 +126,11 @@ class Row:
                         os.kill(pid, signal.SIGKILL)
                 time.sleep(0.1)
 
-        on_nodes("mount", "-t", "tmpfs", "-o", f"size={(SCRATCH + NAMES) * 3 // 2}", "tmpfs", DISK)
+        size = (self.scratch + NAMES) * 3 // 2
+        on_nodes("mount", "-t", "tmpfs", "-o", f"size={size}", "tmpfs", DISK)
         cpu, sent, start = cpu_seconds(), link_bytes(), time.monotonic()
         marks, used = [], []  # time and bytes at each epoch's edge; CPU time
-        limit = LIMIT * epoch.EPOCHS * self.epoch_seconds + 10
+        limit = LIMIT * epoch.EPOCHS * SECONDS + 10
         timer = threading.Timer(limit, lambda: (used.append(cpu_seconds()), end_job()))
         timer.start()
         with open(f"{WORK}/said", "w") as said, subprocess.Popen(
@@ -141,7 +143,7 @@ class Row:
             used.append(cpu_seconds())
         seconds = time.monotonic() - start
         failure = failure or "failed" * bool(job.returncode)
-        sent, excess = (link_bytes() - sent) / self.size, self.size - len(NODES) * SCRATCH
+        sent, excess = (link_bytes() - sent) / self.size, self.size - len(NODES) * self.scratch
         if failure == "failed" or way == "capstan":
             print(pathlib.Path(f"{WORK}/said").read_text()[-2000:], end="", file=sys.stderr)
         end_job()
@@ -149,7 +151,7 @@ class Row:
         return Result(
             self.terms, way, seconds, [b[0] - a[0] for a, b in zip(marks, marks[1:])], sent,
             (marks[-1][1] - marks[1][1]) / 2 / excess if excess > 0 and not failure else None,
-            sent * self.epoch_seconds / seconds, (used[0] - cpu) / seconds, failure)
+            sent * SECONDS / seconds, (used[0] - cpu) / seconds, failure)
 
     def show(self, result: Result) -> None:
         epochs = " ".join(f"{seconds:.2f}" for seconds in result.epochs)
@@ -164,7 +166,7 @@ class Row:
         stored = [Result(**json.loads(line)) for line in STORE.read_text().splitlines()]
         results = {one.way: one for one in stored if one.terms == self.terms and one.way in ways}
         limit_links(self.mbit)
-        for way in (way for way in ways if way != "copy" or self.size <= SCRATCH):
+        for way in (way for way in ways if way != "copy" or self.size <= self.scratch):
             if way not in results:
                 if not os.path.exists(home):
                     epoch.make(home, self.layout, self.samples)
