@@ -31,6 +31,9 @@
 #define SPOILS_MAX 5
 #define FAILURES_MAX 3 /* in a row; then no writer waits for the export */
 #define RETRY_INTERVALS 5
+/* Spoiled exports in a row, before writes fail on a full scratch. Writers that wait
+ * spoil nothing, so the export mostly succeeds before that. */
+#define SPOILS_HOPELESS 30
 /* Appends alone wait for an interval, and so many times their last export. */
 #define APPEND_SHARE 3
 
@@ -259,7 +262,9 @@ static void end_export(struct watch *watch)
         tool_error(
             watch->sync->options.source,
             "is overwritten faster than it is exported; save less often");
-    if (watch->spoils >= SPOILS_MAX)
+    if (watch->spoils >= SPOILS_MAX &&
+        (watch->sync->evictor == NULL || !watch->sync->evictor->is_starved ||
+         watch->spoils >= SPOILS_HOPELESS))
         watch->retry_ns = now_ns + RETRY_INTERVALS * cutter->rest_ns;
     if (watch->rc >= 0)
         keep_as_last(watch, cut);
@@ -367,7 +372,7 @@ static void look(struct watch *watch)
     if (rc == 0 && evictor != NULL &&
         evictor->must_force(evictor, cutter, choice,
                             watch->failures >= FAILURES_MAX ||
-                                watch->spoils >= SPOILS_MAX) &&
+                                watch->spoils >= SPOILS_HOPELESS) &&
         is_free)
         choice = CHOICE_FORCED;
     if (choice == CHOICE_FORCED)
