@@ -173,8 +173,11 @@ static int enter(struct worker *worker, bool is_refused)
             "; `capstan mover --background --space SIZE REPOSITORY` sets more");
     else if (rc == -ENOSPC && worker->info.is_awaited)
         fail(worker, "no space to fetch it, and nothing can be released",
-             "; `capstan tier status` shows pinned and unread files, which "
-             "`capstan tier unpin` and `capstan tier release` free");
+             eviction->options->is_of_job
+                 ? "; take more nodes, or a larger --scratch"
+                 : "; `capstan tier status` shows pinned and unread files, "
+                   "which "
+                   "`capstan tier unpin` and `capstan tier release` free");
     return rc == 0 ? 0 : -1;
 }
 
