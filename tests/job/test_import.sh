@@ -99,4 +99,15 @@ diff -r data copy
 END
 runs 125 "s3://bucket/none" --import s3://bucket/none=/data true
 echo "ok: S3"
+
+# Readers queue behind a prefetch, so it takes little until it knows the link, and then more.
+head -c 9000000 /dev/urandom >large
+runs 0 "" --in large=/in capstan sync capstan:/in s3://bucket/one
+job 0 "the repositories sent 8.6 MiB" --import s3://bucket/one=/data <<'END'
+soon_says " 0 B absent" capstan tier status /data
+END
+grep '^GET:/bucket/one/large' "$s3/log" >requests
+head -n 1 requests | grep 'bytes=0-16383$' || fail "a prefetch begins with $(head -n 1 requests)"
+[ "$(wc -l <requests)" -lt 500 ] || fail "the requests of a prefetch do not grow"
+echo "ok: a prefetch measures its link"
 [ -z "$(find scratch .capstan -mindepth 1 | tee -a /dev/stderr)" ] || fail "files are left"

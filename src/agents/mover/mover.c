@@ -12,11 +12,10 @@
  * and the files not yet begun are queued again. Batches are sized to take half
  * that time: from a slow repository, files come one by one on all threads.
  *
- * Large files that come side by side share the link, and delay the one that a
- * reader needs. So a job's mover prefetches one, and adds more only while each
- * comes nearly as fast as one alone, as from S3. With more than that under way, it
- * lets the movers of other nodes claim first. While readers keep its link busy, it
- * prefetches only small files from S3, whose cost is latency.
+ * A job's prefetches share the link with its readers, whose pieces queue behind
+ * theirs. So together they pull only what the link carries in PULL_NS at a time.
+ * While readers keep the link busy, only small files from S3 are prefetched, whose
+ * cost is latency.
  */
 #include "agents/mover/mover.h"
 
@@ -44,14 +43,14 @@
 #define IDLE_MAX 2 /* threads */
 #define CLAIM_WAIT_MS 200
 #define TICK_US 20000
-#define YIELD_US 100000 /* before a claim, for each large file too many */
 #define REFUSALS_MAX 20 /* ENOSPC in a row, though the file seems to fit */
 #define PATIENCE_SEC 60 /* with a store that is silent */
 #define PULL_BYTES (4u << 20)
+#define PULL_STEP (16u << 10) /* a pull is a multiple of it */
+#define PULL_NS (300 * NS_PER_MS)
 #define ARCHIVE_EVERY_SEC 3600
 #define SMALL_BYTES (256u << 10) /* a larger file is fetched by itself */
 #define BATCH_NS (200 * NS_PER_MS)
-#define SATURATED 0.7 /* of the rate of a file alone */
 
 struct mover {
     struct mover_options options;
@@ -61,11 +60,7 @@ struct mover {
     unsigned threads, idle, prefetching;
     bool is_asking_ahead;
     uint64_t batch_files; /* to claim for the next batch */
-    unsigned large;       /* files above SMALL_BYTES that are being fetched */
-    unsigned large_max;   /* from so many on, a job's mover prefetches none */
-    uint64_t large_begun;
-    double alone_rate; /* bytes a nanosecond, of the last such file alone */
-    bool is_known;     /* to the servers */
+    bool is_known;        /* to the servers */
 };
 
 struct worker {
@@ -232,22 +227,43 @@ static bool yields_to_readers(struct mover *mover)
     return mover->options.is_of_job && pieces_are_busy(mover->pieces);
 }
 
+/* Return how much to pull next, once readers leave the link idle; or 0 to give up.
+ * A new claim reads the file from its start, so a pause may last as long as all before it. */
+static uint64_t next_pull(struct worker *worker, uint64_t start_ns)
+{
+    struct mover *mover = worker->mover;
+    uint64_t until_ns = 2 * tool_now_ns() - start_ns, bytes;
+
+    if (!mover->options.is_of_job || worker->info.is_awaited)
+        return is_stopped() ? 0 : PULL_BYTES;
+    while (yields_to_readers(mover) && tool_now_ns() < until_ns &&
+           !is_stopped())
+        usleep(TICK_US);
+    if (yields_to_readers(mover) || is_stopped())
+        return 0;
+    bytes = pieces_bytes_in(mover->pieces, PULL_NS);
+    pthread_mutex_lock(&mover->lock);
+    bytes /= mover->prefetching;
+    pthread_mutex_unlock(&mover->lock);
+    return least(bytes - bytes % PULL_STEP + PULL_STEP, PULL_BYTES);
+}
+
 /* Pull the claimed file's missing parts, as a reader would. A prefetch that yields
  * keeps what it has got. @return 0 if the file is whole. */
 static int pull_in(struct worker *worker, uint64_t resident, void *memory)
 {
     struct eviction *eviction = &worker->mover->eviction;
-    uint64_t size = worker->info.size, at = 0;
+    uint64_t size = worker->info.size, at = 0, start_ns = tool_now_ns();
     unsigned refusals = 0;
     int rc;
 
     worker->info.size -= resident; /* these need no room */
     rc = resident < size ? enter(worker, false) : 0;
     while (rc == 0 && at < size) {
-        uint64_t length = least(size - at, PULL_BYTES);
+        uint64_t length = next_pull(worker, start_ns);
 
-        if (is_stopped() ||
-            (!worker->info.is_awaited && yields_to_readers(worker->mover)))
+        length = least(length, size - at);
+        if (length == 0)
             break;
         rc = capstan_fetch_pull(worker->fetch, memory, length);
         at += rc == 0 ? length : 0;
@@ -348,34 +364,6 @@ static void fetch(struct worker *worker)
     end_batch(worker);
 }
 
-/* Fetch a large file, and adjust `large_max` by its speed. */
-static void fetch_large(struct worker *worker)
-{
-    struct mover *mover = worker->mover;
-    uint64_t size = worker->batch[0].info.size, start_ns = tool_now_ns();
-    uint64_t number, took_ns;
-    bool is_alone;
-    double rate;
-
-    pthread_mutex_lock(&mover->lock);
-    number = ++mover->large_begun;
-    is_alone = mover->large == 1;
-    pthread_mutex_unlock(&mover->lock);
-    fetch(worker);
-    took_ns = tool_now_ns() - start_ns + 1;
-    rate = (double)size / (double)took_ns;
-    pthread_mutex_lock(&mover->lock);
-    if (is_alone && number == mover->large_begun)
-        mover->alone_rate = rate;
-    if (took_ns < BATCH_NS ||
-        (mover->alone_rate > 0 && rate >= SATURATED * mover->alone_rate))
-        mover->large_max += 4 * mover->large_max < mover->options.jobs;
-    else
-        mover->large_max -= mover->large_max > 1;
-    mover->large--;
-    pthread_mutex_unlock(&mover->lock);
-}
-
 static void *work(void *arg);
 
 /* Start another fetching thread. The caller holds the lock. */
@@ -390,30 +378,13 @@ static void start_thread(struct mover *mover)
     mover->idle++;
 }
 
-/* Pause while this node's link has more large files than it carries at full speed.
- * @return true if it had. */
-static bool yield_to_others(struct mover *mover)
-{
-    for (unsigned waited_us = 0;; waited_us += TICK_US) {
-        unsigned excess;
-
-        pthread_mutex_lock(&mover->lock);
-        excess = mover->large - least(mover->large, mover->large_max);
-        pthread_mutex_unlock(&mover->lock);
-        if (!mover->options.is_of_job || waited_us >= excess * YIELD_US)
-            return excess > 0 && waited_us > 0;
-        usleep(TICK_US);
-    }
-}
-
 /* A job's prefetches fill only the room that its readers' fetches leave. Beyond that they
  * would lengthen the link's queue, in which a reader's file waits several times. */
 static bool may_prefetch(const struct mover *mover)
 {
     if (!mover->options.is_of_job)
         return 4 * mover->prefetching < mover->options.jobs;
-    return 4 * (mover->threads - mover->idle) < mover->options.jobs &&
-           mover->large < mover->large_max;
+    return 4 * (mover->threads - mover->idle) < mover->options.jobs;
 }
 
 /* Claim the next file to fetch, and start another thread if none is idle.
@@ -423,12 +394,12 @@ static int claim(struct worker *worker, bool *is_prefetch_out)
     struct mover *mover = worker->mover;
     struct capstan_claim wanted = {.repository = mover->options.repository,
                                    .wait_ms = CLAIM_WAIT_MS};
-    bool is_asking_ahead, has_yielded = yield_to_others(mover);
+    bool is_asking_ahead;
     int rc;
 
     pthread_mutex_lock(&mover->lock);
     is_asking_ahead = !mover->is_asking_ahead && may_prefetch(mover);
-    if (!mover->is_known || has_yielded)
+    if (!mover->is_known)
         wanted.wait_ms = 0;
     mover->is_asking_ahead |= is_asking_ahead;
     pthread_mutex_unlock(&mover->lock);
@@ -444,7 +415,6 @@ static int claim(struct worker *worker, bool *is_prefetch_out)
     mover->is_asking_ahead &= !is_asking_ahead;
     mover->prefetching += *is_prefetch_out;
     mover->idle -= rc == 0;
-    mover->large += rc == 0 && worker->batch[0].info.size > SMALL_BYTES;
     if (!mover->is_known && (rc == 0 || rc == -EAGAIN)) {
         mover->is_known = true;
         if (mover->options.on_ready != NULL)
@@ -472,9 +442,7 @@ static void *work(void *arg)
 
         pthread_mutex_unlock(&mover->lock);
         rc = claim(&worker, &is_prefetch);
-        if (rc == 0 && worker.batch[0].info.size > SMALL_BYTES)
-            fetch_large(&worker);
-        else if (rc == 0)
+        if (rc == 0)
             fetch(&worker);
         else if (rc != -EAGAIN && rc != last)
             mover_log("cannot claim: %s",
@@ -580,7 +548,6 @@ int mover_run(const struct mover_options *given)
 {
     struct mover mover = {.options = *given,
                           .lock = PTHREAD_MUTEX_INITIALIZER,
-                          .large_max = 1,
                           .eviction = {.options = &mover.options,
                                        .lock = PTHREAD_MUTEX_INITIALIZER}};
     struct mover_options *options = &mover.options;

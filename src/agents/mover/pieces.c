@@ -25,6 +25,7 @@ constexpr unsigned IDLE_SEC = 10; /* then a thread ends, but for the last two */
 constexpr uint64_t KNOWN_NS = 500 * NS_PER_MS;
 constexpr uint64_t PERIOD_NS =
     100 * NS_PER_MS; /* over which `is_busy` is measured */
+constexpr uint64_t RATE_NS = 2 * NS_PER_SEC; /* the same for the link's rate */
 constexpr unsigned VERIFY_LOCKS = 64;
 
 /* A source that needs its checksum. */
@@ -50,6 +51,10 @@ struct pieces {
     unsigned awaited;    /* pieces that are being read for readers */
     uint64_t counted_ns; /* until then, their time is in `traffic` */
     struct capstan_tier_traffic traffic;
+    unsigned reading; /* pieces that are being read, for anybody */
+    uint64_t link_bytes,
+        link_ns; /* of the latest pieces, and the time in which any was read */
+    uint64_t quickest_ns; /* of all pieces: the latency; 0 before the first */
     bool is_known, is_busy;
     struct doubt *doubts;
 };
@@ -60,6 +65,7 @@ struct server {
     struct fs *repo; /* opened anew after a failure: keys may have changed */
     struct capstan_tier_piece piece;
     char key[CAPSTAN_KEY_MAX];
+    uint64_t start_ns;
     bool is_read;
 };
 
@@ -80,13 +86,25 @@ bool pieces_are_busy(struct pieces *pieces)
     return is_busy;
 }
 
-/* Count the readers' time up to now. The caller holds the lock. */
+uint64_t pieces_bytes_in(struct pieces *pieces, uint64_t ns)
+{
+    double rate;
+
+    pthread_mutex_lock(&pieces->lock);
+    rate = (double)pieces->link_bytes / (double)(pieces->link_ns + 1);
+    ns = greatest(ns, 2 * pieces->quickest_ns);
+    pthread_mutex_unlock(&pieces->lock);
+    return (uint64_t)(rate * (double)ns);
+}
+
+/* Count the readers' and the link's time up to now. The caller holds the lock. */
 static void count_wait(struct pieces *pieces)
 {
     uint64_t now_ns = tool_now_ns();
 
     pieces->traffic.waited_ns +=
         pieces->awaited > 0 ? now_ns - pieces->counted_ns : 0;
+    pieces->link_ns += pieces->reading > 0 ? now_ns - pieces->counted_ns : 0;
     pieces->counted_ns = now_ns;
 }
 
@@ -206,6 +224,18 @@ static void delivered(void *ctx)
     pthread_mutex_lock(&pieces->lock);
     count_wait(pieces);
     pieces->awaited -= server->piece.is_awaited;
+    pieces->reading--;
+    if (server->is_read) {
+        uint64_t took_ns = pieces->counted_ns - server->start_ns;
+
+        pieces->link_bytes += server->piece.length;
+        if (pieces->quickest_ns == 0 || took_ns < pieces->quickest_ns)
+            pieces->quickest_ns = took_ns;
+    }
+    if (pieces->link_ns > RATE_NS) {
+        pieces->link_bytes /= 2;
+        pieces->link_ns /= 2;
+    }
     if (server->is_read && server->piece.is_awaited && !server->piece.has_room)
         pieces->traffic.passed_bytes += server->piece.length;
     pthread_mutex_unlock(&pieces->lock);
@@ -221,6 +251,7 @@ static void serve(struct server *server, void *memory)
     enum capstan_piece_fate fate;
     int rc;
 
+    server->start_ns = tool_now_ns();
     server->is_read = false;
     piece->has_room = piece->has_room && eviction_keep(eviction, piece->length);
     rc = capstan_piece_serve(server->session, piece, &source, &fate);
@@ -306,6 +337,7 @@ static void queue(struct pieces *pieces, const struct capstan_tier_piece *piece)
             i++;
         pieces->all[i] = *piece;
         pieces->queued++;
+        pieces->reading++;
         pieces->awaited += piece->is_awaited;
         pthread_cond_signal(&pieces->changed);
     }

@@ -28,4 +28,9 @@ void pieces_count(struct pieces *pieces, uint64_t bytes);
 /** True if readers have lately used this mover's link for most of the time. */
 bool pieces_are_busy(struct pieces *pieces);
 
+/** Return the bytes that the link has lately carried in so long a time, while it was
+ *  in use; 0 before the first piece. The time is at least twice the latency, so
+ *  requests of that size grow until they fill the link. */
+uint64_t pieces_bytes_in(struct pieces *pieces, uint64_t ns);
+
 #endif
