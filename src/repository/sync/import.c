@@ -572,7 +572,7 @@ static int run(struct import *import, struct capstan_session *session)
     read_aliases(import, session);
     if (!is_dry)
         write_aliases(import, session);
-    rc = sync_command(&import->sync, -1);
+    rc = import->options->command(&import->sync, -1);
     if (!is_dry)
         write_aliases(import, session);
     if (!is_dry && rc == TOOL_OK)

@@ -17,8 +17,9 @@ struct import_options {
     struct sync_options
         sync; /* its source as origin_repository_name() names it */
     struct fs_options how;
-    const char *typed;    /* the source */
-    const char *manifest; /* may be NULL */
+    const char *typed;                               /* the source */
+    const char *manifest;                            /* may be NULL */
+    int (*command)(struct sync *sync, int ready_fd); /* runs the sync */
 };
 
 /** Import, and print the summary. @return the exit status. */

@@ -209,10 +209,6 @@ int sync_pass(struct sync *sync, struct inventory *source,
 /** List the source, and run a pass; again if that is overtaken. */
 int sync_once(struct sync *sync, enum sync_extent extent);
 
-/** Open both sides, do what the options say, and print the summary.
- *  @param ready_fd  for --watch. @return the exit status. */
-int sync_command(struct sync *sync, int ready_fd);
-
 /** True if --hosts leaves a file to the helpers, rather than to one share. */
 bool sync_is_large(const struct sync *sync, const struct fs_entry *entry);
 

@@ -49,6 +49,7 @@ int cmd_import(const struct tool_command *command, int argc, char **argv)
         return rc;
     }
     import.typed = argv[first];
+    import.command = sync_command;
     import.how = mover.how;
     import.how.is_stopped = tool_interrupted;
     options->source = mover.repository;

@@ -60,4 +60,10 @@ int cmd_rm(const struct tool_command *command, int argc, char **argv);
 int cmd_undelete(const struct tool_command *command, int argc, char **argv);
 int cmd_fsck(const struct tool_command *command, int argc, char **argv);
 
+struct sync;
+
+/** Open both sides, do what the options say, and print the summary.
+ *  @param ready_fd  for --watch. @return the exit status. */
+int sync_command(struct sync *sync, int ready_fd);
+
 #endif
