@@ -408,6 +408,24 @@ bool capstan_piece_is_known(const struct capstan_session *session);
 void capstan_piece_leave(struct capstan_session *session,
                          const struct capstan_taker *taker);
 
+/* The state of a source, which any change of its bytes alters. */
+struct capstan_stamp {
+    int64_t ctime_ns;
+    uint64_t ino;        /* in the repository; not 0 */
+    uint64_t attributes; /* a hash of mode, owner, group and link count */
+    bool is_doubted;     /* it fits only once it has been proven */
+    bool is_proven; /* it has the file's checksum, and so fits in any case */
+};
+
+/**
+ * Ask whether a file's source is still what movers have read so far. A mover does
+ * that before it reads a piece. A stamp fits if it is the first, if it has the last
+ * one's ctime, or if it has its inode and other attributes. If it does not fit, an
+ * imported file without a checksum gets a version that no source has. Only for the owner.
+ */
+int capstan_stamp_check(struct capstan_session *session, uint64_t ino,
+                        const struct capstan_stamp *stamp, bool *fits_out);
+
 /* A mover's access to its repository. */
 struct capstan_source {
     const char *repository; /* as the taker's */

@@ -26,6 +26,7 @@ enum names_kind {
     NAMES_SYMLINK = 's',
     NAMES_XATTR = 'x',
     NAMES_ORIGIN = 'g',
+    NAMES_STAMP = 'G',
     NAMES_EC = 'C', /* these three: names_ec.h */
     NAMES_SLICE = 'S',
     NAMES_EC_JOB = 'J',

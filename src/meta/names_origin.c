@@ -4,6 +4,7 @@
  * with its inode.
  */
 #include "meta/names_private.h"
+#include "meta/names_stamp.h"
 
 int names_origin_put(struct names *names, uint64_t ino,
                      const struct origin *origin)
@@ -17,8 +18,9 @@ int names_origin_put(struct names *names, uint64_t ino,
 int names_origin_drop(struct names *names, uint64_t ino)
 {
     struct names_key key = names_key_number(NAMES_ORIGIN, ino);
+    int rc = names_stamp_drop(names, ino);
 
-    return names_del(names, &key);
+    return rc != 0 ? rc : names_del(names, &key);
 }
 
 int names_origin_get(struct names *names, uint64_t ino,

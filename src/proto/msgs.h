@@ -146,7 +146,8 @@
     X(154, parts_begin, 0)                                                     \
     X(155, obj_parts, 0)                                                       \
     X(156, fetch_join, 0)                                                      \
-    X(157, tier_traffic, 0)
+    X(157, tier_traffic, 0)                                                    \
+    X(158, stamp, 0)
 
 /* Requests. */
 #define PROTO_REQ_hello(U8, U16, U32, U64, INODE, BYTES)                       \
@@ -577,6 +578,10 @@
 /* At the home, by the owner: let the columns of an absent file keep parts. */
 #define PROTO_REQ_parts_begin(U8, U16, U32, U64, INODE, BYTES)                 \
     U64(ino) U8(releases) /* a present file becomes absent for it */
+/* At the home, by the owner: as capstan_stamp_check(). */
+#define PROTO_REQ_stamp(U8, U16, U32, U64, INODE, BYTES)                       \
+    U64(ino) U64(ctime_ns) U64(source_ino) U64(attributes)                     \
+    U8(is_doubted) U8(is_proven)
 /* At a column. Offsets are the object's. */
 #define PROTO_REQ_pull(U8, U16, U32, U64, INODE, BYTES)                        \
     U64(ino) U32(uid) U64(repository) U32(stripe_size) U64(object_size)        \
@@ -905,6 +910,7 @@
     U8(has_parts)
 #define PROTO_REP_fetch_join PROTO_REP_fetch_claim
 #define PROTO_REP_parts_begin PROTO_REP_tier_set
+#define PROTO_REP_stamp(U8, U16, U32, U64, INODE, BYTES) U8(fits)
 #define PROTO_REP_pull(U8, U16, U32, U64, INODE, BYTES)                        \
     U8(answer) /* enum proto_pulled */                                         \
     U32(ready) /* bytes from the offset on that need no wait */                \

@@ -134,6 +134,7 @@ static enum needs_kind fill(unsigned opcode, const union proto_req *req,
     case PROTO_OP_fetch_step:
     case PROTO_OP_fetch_join:
     case PROTO_OP_parts_begin:
+    case PROTO_OP_stamp:
     case PROTO_OP_piece_take:
     case PROTO_OP_tier_traffic:
         return NEEDS_NOTHING;

@@ -134,6 +134,7 @@ static op_fn *const handlers[] = {
     [PROTO_OP_want_bytes] = op_want,
     [PROTO_OP_fetch_join] = op_fetch_claim,
     [PROTO_OP_parts_begin] = op_parts_begin,
+    [PROTO_OP_stamp] = op_stamp,
     [PROTO_OP_obj_parts] = op_obj_parts,
     [PROTO_OP_pull] = op_pull,
     [PROTO_OP_piece_take] = op_piece_take,

@@ -217,6 +217,7 @@ op_fn op_obj_next_data;                                  /* op_next_data.c */
 op_fn op_obj_state, op_obj_parts, op_obj_version, op_obj_writes;
 op_fn op_obj_verify;                                    /* op_obj_verify.c */
 op_fn op_tier_get, op_tier_set, op_tier_list, op_parts_begin; /* op_tier.c */
+op_fn op_stamp;                                               /* op_tier.c */
 op_fn op_pull;                                                /* op_pull.c */
 op_fn op_piece_take, op_piece_put, op_tier_traffic;           /* relay.c */
 op_fn op_want, op_fetch_wait, op_fetch_claim, op_fetch_step,

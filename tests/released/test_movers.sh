@@ -34,3 +34,13 @@ for mover in old new; do
     done
 done
 cap scrub --quiet
+
+echo "--- the previous release serves a file that has had parts"
+cap import --space 4M "$repo" /data
+reads /data/begun "$repo/begun"
+must_be partial /data/begun
+cap down --root "$root"
+SLURM_JOB_ID='' "$(tool old)" up --root "$root" --wait 100 || fail "the old servers"
+as old "$(tool old)" mover --background --space 1G "$repo" || fail "the mover"
+as old "$(tool old)" get /data/begun - | cmp - "$repo/begun" || fail "begun"
+as old "$(tool old)" fsck || fail "fsck"

@@ -120,6 +120,54 @@ cap tier release /data/two
 flip "$repo/two" 5000000
 touch -r "$work/mnt/data/two" "$repo/two"
 refuses 1 checksum get /data/two -
+
+# Nor without a checksum, whether the first piece was kept or not, and with another mover.
+again=$work/again
+mkdir "$again"
+head -c 2000000 /dev/urandom >"$work/old"
+head -c 2000000 /dev/urandom >"$work/new"
+touch -r "$work/old" "$work/new"
+for space in 1 1G; do
+    for name in rewritten renamed fetched opened unread; do cp -p "$work/old" "$again/$name"; done
+    head -c 200000 "$work/old" >"$again/small"
+    cap import --space $space "$again" /again
+    for name in rewritten renamed fetched opened small; do
+        preloaded dd if=/capstan/again/$name of="$work/head" bs=4k count=1 status=none
+    done
+    for name in rewritten fetched unread; do cp -p "$work/new" "$again/$name"; done
+    cp -p "$work/new" "$again/.new"
+    mv "$again/.new" "$again/renamed"
+    touch -r "$again/small" "$work/time"
+    flip "$again/small" 150000
+    touch -r "$work/time" "$again/small"
+    chmod o+w "$again/opened"
+    cap mover --background --space 1G "$again"
+    for name in rewritten renamed; do
+        refuses 1 "$again/$name: has changed" get /again/$name "$work/mixed"
+    done
+    for name in fetched small; do refuses 1 "$again/$name: has changed" tier fetch /again/$name; done
+    reads /again/opened "$work/old"
+    reads /again/unread "$work/new"
+    imports '4 2 0' --no-mover "$again" /again
+    for name in rewritten renamed fetched small; do reads /again/$name "$again/$name"; done
+    cap mover --stop "$again"
+    cap rm -r /again
+    rm "$again"/*
+done
+
+# A file with a checksum has parts again, and then its source changes.
+cp -p "$work/old" "$again/known"
+cap import "$again" /again
+cap tier fetch /again/known
+cap tier release --force /again/known
+preloaded dd if=/capstan/again/known of="$work/head" bs=4k count=1 status=none
+cp -p "$work/old" "$again/known"
+preloaded dd if=/capstan/again/known of="$work/head" bs=4k skip=100 count=1 status=none
+cp -p "$work/new" "$again/known"
+if preloaded dd if=/capstan/again/known of="$work/head" bs=4k skip=200 count=1; then
+    fail "a part of another version is read"
+fi
+cap mover --stop "$again"
 echo "ok: changed sources"
 
 # --- a restart forgets parts, and frees their room ----------------------------------------

@@ -203,6 +203,7 @@ static int write_chunk(void *ctx, uint64_t offset, const void *bytes,
 static int copy_in(struct worker *worker)
 {
     const struct capstan_origin *origin = &worker->info.origin;
+    struct capstan_stamp stamp;
     struct fs_entry entry;
     unsigned settling_us;
     int rc;
@@ -216,7 +217,15 @@ static int copy_in(struct worker *worker)
     }
     if (enter(worker, false) != 0)
         return -1;
-    rc = fs_stream(worker->repo, &entry, write_chunk, worker);
+    /* Readers of a large file may get pieces meanwhile. */
+    stamp = source_stamp(worker->repo, origin, &entry);
+    rc = worker->info.size > SMALL_BYTES && !origin->has_crc &&
+                 !worker->repo->ops->is_flat
+             ? source_check(worker->repo, worker->session, worker->info.ino,
+                            entry.key, &stamp)
+             : 0;
+    if (rc == 0)
+        rc = fs_stream(worker->repo, &entry, write_chunk, worker);
     return rc < 0 ? source_fail(&worker->repo, &worker->mover->options, origin,
                                 worker->failure)
                   : rc;

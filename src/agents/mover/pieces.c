@@ -1,9 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * Each piece is read under the version of its origin, so a changed source gives an
- * error. Some sources have no version to go by: an archive in a directory, and a
- * file whose inode has changed since it was last fetched. Such a source is compared
- * with its checksum first, once for each of its states.
+ * Each piece is read under the version of its origin, and under the stamp that the
+ * file's home keeps, so a changed source gives an error. If the file has a checksum,
+ * a source with another stamp is compared with that first, and so is an archive.
  */
 #include "agents/mover/pieces.h"
 
@@ -12,13 +11,13 @@
 #include <inttypes.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include "agents/mover/source.h"
 #include "base/clock.h"
 #include "base/mem.h"
 #include "base/number.h"
-#include "base/table.h"
 #include "transfer/fs/directory.h"
 
 constexpr unsigned IDLE_SEC = 10; /* then a thread ends, but for the last two */
@@ -27,13 +26,6 @@ constexpr uint64_t PERIOD_NS =
     100 * NS_PER_MS; /* over which `is_busy` is measured */
 constexpr uint64_t RATE_NS = 2 * NS_PER_SEC; /* the same for the link's rate */
 constexpr unsigned VERIFY_LOCKS = 64;
-
-/* A source that needs its checksum. */
-struct doubt {
-    uint64_t ino;
-    uint64_t state; /* a hash of that which has fitted; 0: none has */
-    UT_hash_handle hh;
-};
 
 struct pieces {
     const struct mover_options *options;
@@ -56,7 +48,6 @@ struct pieces {
         link_ns; /* of the latest pieces, and the time in which any was read */
     uint64_t quickest_ns; /* of all pieces: the latency; 0 before the first */
     bool is_known, is_busy;
-    struct doubt *doubts;
 };
 
 struct server {
@@ -112,68 +103,54 @@ static void count_wait(struct pieces *pieces)
  * Sources.
  */
 
-static struct doubt *doubt_of(struct pieces *pieces, uint64_t ino, bool makes)
+/* Threads that come meanwhile find the stamp proven. */
+static int prove(struct server *server, const struct capstan_tier_stat *file,
+                 struct fs_entry entry, struct capstan_stamp stamp)
 {
-    struct doubt *doubt;
+    uint64_t ino = server->piece.ino;
+    int rc =
+        source_check(server->repo, server->session, ino, entry.key, &stamp);
 
-    pthread_mutex_lock(&pieces->lock);
-    HASH_FIND(hh, pieces->doubts, &ino, sizeof(ino), doubt);
-    if (doubt == nullptr && makes &&
-        (doubt = mem_calloc(1, sizeof(*doubt))) != nullptr) {
-        doubt->ino = ino;
-        HASH_ADD(hh, pieces->doubts, ino, sizeof(doubt->ino), doubt);
-        if (doubt->hh.tbl == nullptr) {
-            free(doubt);
-            doubt = nullptr;
-        }
-    }
-    pthread_mutex_unlock(&pieces->lock);
-    return doubt;
+    if (rc != -ESTALE)
+        return rc;
+    rc = fs_verify(server->repo, &entry, file->size, file->origin.crc);
+    pieces_count(server->pieces, file->size);
+    if (rc == -EBADMSG)
+        return fs_fail(server->repo, rc, entry.key,
+                       "has another checksum than the sealed file");
+    stamp.is_proven = true;
+    return rc != 0 ? rc
+                   : source_check(server->repo, server->session, ino, entry.key,
+                                  &stamp);
 }
 
-/* The clocks of two hosts only choose whether to look. */
-static bool is_doubtful(const struct capstan_tier_stat *file,
-                        const struct fs_entry *entry)
-{
-    char etag[CAPSTAN_VERSION_MAX];
-
-    origin_etag(&file->origin, etag);
-    return file->origin.is_archive
-               ? *entry->text == '\0' || strcmp(entry->text, etag) != 0
-               : file->fetched_ns > 0 && entry->ctime_ns > file->fetched_ns;
-}
-
+/* The library sums a file that is one piece, and S3 compares the ETag. */
 static int verify(struct server *server, const struct capstan_tier_stat *file,
                   const struct fs_entry *entry)
 {
-    struct pieces *pieces = server->pieces;
+    const struct capstan_stamp stamp =
+        source_stamp(server->repo, &file->origin, entry);
     uint64_t ino = server->piece.ino;
-    uint64_t state =
-        hash_name((uint64_t)entry->ctime_ns, entry->text, strlen(entry->text)) |
-        1;
-    bool is_needed = is_doubtful(file, entry);
-    struct doubt *doubt = doubt_of(pieces, ino, is_needed);
-    struct fs_entry whole = *entry;
-    int rc = 0;
+    pthread_mutex_t *lock = &server->pieces->verifying[ino % VERIFY_LOCKS];
+    int rc;
 
-    if (doubt == nullptr && !is_needed)
+    if (file->origin.has_crc ? server->piece.length == file->size
+                             : server->repo->ops->is_flat)
         return 0;
-    pthread_mutex_lock(&pieces->verifying[ino % VERIFY_LOCKS]);
-    if (doubt == nullptr || doubt->state != state) {
-        rc = fs_verify(server->repo, &whole, file->size, file->origin.crc);
-        pieces_count(pieces, file->size);
-    }
-    if (doubt != nullptr && rc == 0)
-        doubt->state = state;
-    pthread_mutex_unlock(&pieces->verifying[ino % VERIFY_LOCKS]);
-    return rc == -EBADMSG ? fs_fail(server->repo, rc, entry->key,
-                                    "has another checksum than the sealed file")
-                          : rc;
+    rc = source_check(server->repo, server->session, ino, entry->key, &stamp);
+    if (rc != -ESTALE || !file->origin.has_crc)
+        return rc;
+    pthread_mutex_lock(lock);
+    rc = prove(server, file, *entry, stamp);
+    pthread_mutex_unlock(lock);
+    return rc;
 }
 
-/* The kernel is kept from reading ahead: those bytes might never be asked for. */
+/* The kernel is kept from reading ahead: those bytes might never be asked for.
+ * If the ctime changes meanwhile, the piece is given out again. */
 static int read_range(struct fs *repo, struct fs_entry *entry, struct fs_io *io)
 {
+    struct stat st;
     uint64_t size;
     int rc = repo->ops->open(repo, entry, &size);
 
@@ -181,6 +158,11 @@ static int read_range(struct fs *repo, struct fs_entry *entry, struct fs_io *io)
         posix_fadvise(directory_source(repo)->fd, 0, 0, POSIX_FADV_RANDOM);
     if (rc == 0)
         rc = fs_read_open(repo, entry, io);
+    if (rc == 0 && !repo->ops->is_flat &&
+        (fstat(directory_source(repo)->fd, &st) != 0 ||
+         st.st_ctim.tv_sec * (int64_t)NS_PER_SEC + st.st_ctim.tv_nsec !=
+             entry->ctime_ns))
+        rc = fs_fail(repo, -ECANCELED, entry->key, "changed meanwhile");
     repo->ops->release(repo);
     return rc;
 }
@@ -201,9 +183,7 @@ static int read_source(void *ctx, const struct capstan_tier_stat *file,
     if ((settling_us =
              source_settling_us(server->repo, &file->origin, &entry)) > 0)
         usleep(settling_us);
-    /* The library sums a file that is one piece. */
-    if ((file->origin.has_crc && length < file->size &&
-         verify(server, file, &entry) != 0) ||
+    if (verify(server, file, &entry) != 0 ||
         read_range(server->repo, &entry, &io) != 0)
         return source_fail(&server->repo, server->pieces->options,
                            &file->origin, failure);
@@ -266,9 +246,12 @@ static void serve(struct server *server, void *memory)
         mover_log("filled %s", server->key);
     if (rc == -EIO)
         mover_log("failed: %s", capstan_session_error(server->session));
-    if (rc == -EIO &&
-        fate == CAPSTAN_PIECE_KEPT) /* the file has another checksum */
-        doubt_of(pieces, piece->ino, true);
+    /* The file has another checksum. No source fits this stamp, so each needs a proof. */
+    if (rc == -EIO && fate == CAPSTAN_PIECE_KEPT)
+        capstan_stamp_check(
+            server->session, piece->ino,
+            &(struct capstan_stamp){INT64_MIN, UINT64_MAX, .is_proven = true},
+            &(bool){});
 }
 
 /* Wait for a piece. The caller holds the lock. @return its index; `count`: end. */
@@ -430,16 +413,8 @@ struct pieces *pieces_start(const struct mover_options *options,
 
 void pieces_stop(struct pieces *pieces)
 {
-    struct doubt *doubt, *next;
-
     pthread_join(pieces->taker, nullptr);
     await(pieces, nullptr, UINT64_MAX);
     capstan_session_close(&pieces->session);
-    doubt = pieces->doubts;
-    HASH_CLEAR(hh, pieces->doubts);
-    for (; doubt != nullptr; doubt = next) {
-        next = doubt->hh.next;
-        free(doubt);
-    }
     free(pieces);
 }

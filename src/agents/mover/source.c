@@ -6,6 +6,8 @@
 #include <string.h>
 
 #include "base/clock.h"
+#include "base/hash.h"
+#include "base/number.h"
 
 constexpr int64_t COARSE_NS = 2100 * (int64_t)NS_PER_MS;
 
@@ -54,15 +56,56 @@ int source_find(struct fs **repo_p, const struct mover_options *options,
                : source_fail(repo_p, options, origin, failure);
 }
 
+/* An object has no times to go by. Its ETag makes one that precedes all fetches. */
+struct capstan_stamp source_stamp(const struct fs *repo,
+                                  const struct capstan_origin *origin,
+                                  const struct fs_entry *entry)
+{
+    const uint32_t attributes[] = {entry->mode, entry->uid, entry->gid,
+                                   entry->nlink};
+    bool needs_proof = origin->is_archive && origin->has_crc;
+    char etag[CAPSTAN_VERSION_MAX];
+
+    origin_etag(origin, etag);
+    if (repo->ops->is_flat)
+        return (struct capstan_stamp){
+            -(int64_t)(hash_name(0, entry->text, strlen(entry->text)) >> 1),
+            UINT64_MAX,
+            .is_doubted = needs_proof && (*entry->text == '\0' ||
+                                          strcmp(entry->text, etag) != 0)};
+    return (struct capstan_stamp){
+        entry->ctime_ns, greatest(entry->ino, 1),
+        hash_name(0, (const char *)attributes, sizeof(attributes)),
+        .is_doubted = needs_proof};
+}
+
+int source_check(struct fs *repo, struct capstan_session *session, uint64_t ino,
+                 const char *key, const struct capstan_stamp *stamp)
+{
+    bool fits;
+    int rc = capstan_stamp_check(session, ino, stamp, &fits);
+
+    if (rc != 0)
+        return fs_fail(repo, rc == -ETIMEDOUT ? -ECANCELED : -EIO, key, "%s",
+                       capstan_session_error(session));
+    return fits ? 0 : fs_fail(repo, -ESTALE, key, "has changed");
+}
+
+static unsigned settling_us(int64_t time_ns)
+{
+    int64_t age_ns = (int64_t)clock_wall(clock_real()) - time_ns;
+
+    return time_ns % (int64_t)NS_PER_SEC != 0 || llabs(age_ns) >= COARSE_NS
+               ? 0
+               : (unsigned)((COARSE_NS - age_ns) / 1000);
+}
+
 unsigned source_settling_us(const struct fs *repo,
                             const struct capstan_origin *origin,
                             const struct fs_entry *entry)
 {
-    int64_t age_ns = (int64_t)clock_wall(clock_real()) - entry->mtime_ns;
-
-    return repo->ops->is_flat || origin->is_archive ||
-                   entry->mtime_ns % (int64_t)NS_PER_SEC != 0 ||
-                   llabs(age_ns) >= COARSE_NS
+    return repo->ops->is_flat || origin->is_archive
                ? 0
-               : (unsigned)((COARSE_NS - age_ns) / 1000);
+               : (unsigned)greatest(settling_us(entry->mtime_ns),
+                                    settling_us(entry->ctime_ns));
 }

@@ -16,6 +16,16 @@ int source_find(struct fs **repo_p, const struct mover_options *options,
                 fs_stopped_fn *is_stopped, const struct capstan_origin *origin,
                 uint64_t size, struct fs_entry *entry_out, char *failure);
 
+/** Get the stamp of a source that has been found. */
+struct capstan_stamp source_stamp(const struct fs *repo,
+                                  const struct capstan_origin *origin,
+                                  const struct fs_entry *entry);
+
+/** Ask the file's home whether a stamp fits.
+ *  @return 0; -ESTALE, -EIO, or -ECANCELED if the home is silent, as the repository's error. */
+int source_check(struct fs *repo, struct capstan_session *session, uint64_t ino,
+                 const char *key, const struct capstan_stamp *stamp);
+
 /** Return how long to wait before a source is read. Some file systems keep times
  *  in steps of one or two seconds, so a file that has just been written could
  *  change again under the same time. */

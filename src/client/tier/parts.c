@@ -25,6 +25,21 @@ int cli_parts_turn(struct capstan_session *session, bool releases,
     return rc;
 }
 
+int capstan_stamp_check(struct capstan_session *session, uint64_t ino,
+                        const struct capstan_stamp *stamp, bool *fits_out)
+{
+    struct cli_call call = {.opcode = PROTO_OP_stamp,
+                            .req.stamp = {ino, (uint64_t)stamp->ctime_ns,
+                                          stamp->ino, stamp->attributes,
+                                          stamp->is_doubted, stamp->is_proven}};
+    int rc = cli_enter(session);
+
+    if (rc == 0 &&
+        (rc = cli_ask_home(session, ino, &call, "stamp of a source")) == 0)
+        *fits_out = call.rep.stamp.fits != 0;
+    return rc;
+}
+
 int cli_parts_begin(struct capstan_session *session, const struct inode *inode,
                     uint64_t mask, struct cli_columns *columns_out)
 {

@@ -34,6 +34,7 @@
  * restart (a renewal puts its file back in); the file is removed or present by
  * now (whoever sees that takes it out of the queue).
  */
+#include "meta/names_stamp.h"
 #include "server/data/data.h"
 #include "server/ec/ec.h"
 #include "server/tier/fetch_queue.h"
@@ -193,6 +194,7 @@ static void run_claim(struct names_op *op, struct names *names)
     struct file *file = file_of(task);
     struct inode *inode = &file->inode;
     uint32_t issued = rep->inode.turn; /* to an earlier try */
+    struct stamp stamp;
 
     op->rc = get_file(task, names, rep->inode.ino);
     if (op->rc == 0 &&
@@ -201,6 +203,9 @@ static void run_claim(struct names_op *op, struct names *names)
         op->rc = -ESTALE;
     if (op->rc != 0)
         return;
+    /* Only pieces are compared with those that readers have got. */
+    file->may_join |= !(file->origin.flags & ORIGIN_HAS_CRC) &&
+                      names_stamp_get(names, inode->ino, &stamp) != -ENOENT;
     if (task->request->opcode == PROTO_OP_fetch_join &&
         (origin_has_parts(&file->origin, inode->turn) ||
          (file->may_join && !(file->origin.flags & ORIGIN_IS_ARCHIVE)))) {

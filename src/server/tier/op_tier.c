@@ -10,6 +10,7 @@
  * state (-EINVAL) or one that must stay (-EBUSY), each with a text.
  */
 #include "proto/wire.h"
+#include "meta/names_stamp.h"
 #include "server/ec/ec.h"
 #include "server/names/acls.h"
 #include "server/tier/fetch_queue.h"
@@ -17,6 +18,7 @@
 #include "server/tier/soft.h"
 
 #include <assert.h>
+#include <string.h>
 
 #define LIST_LOOKS_MAX 4096u /* origins, for one page */
 
@@ -171,6 +173,8 @@ static int release(struct names_task *task, struct names *names,
     inode->layout.replicas = 1;
     inode->turn++;
     rc = names_ec_drop(names, inode->ino);
+    if (rc == 0 && (origin->flags & ORIGIN_IS_ARCHIVE)) /* it is summed anew */
+        rc = names_stamp_drop(names, inode->ino);
     if (rc == 0)
         rc = names_inode_put(names, inode);
     if (names_has_dropped(names))
@@ -247,16 +251,99 @@ void op_tier_set(struct srv_target *target, struct rpc_request *request)
 }
 
 /*
+ * STAMP. Size and mtime do not tell every change of a source, and a reader's pieces
+ * come from several movers. So the home keeps the state in which they have read it.
+ */
+
+/* Without a stamp, a fetch vouches for all states up to its end. */
+static int get_stamp(struct names *names, uint64_t ino,
+                     const struct origin *origin, struct stamp *stamp_out)
+{
+    int rc = names_stamp_get(names, ino, stamp_out);
+
+    if (rc != -ENOENT || origin->fetched_ns <= 0)
+        return rc;
+    *stamp_out = (struct stamp){.ctime_ns = origin->fetched_ns};
+    return 0;
+}
+
+/* chmod(2), chown(2) and link(2) change the ctime too. Inode numbers alone prove
+ * no change: some FUSE file systems have other ones on each host. */
+static bool fits(const struct stamp *known, const struct stamp *seen,
+                 bool is_doubted)
+{
+    if (known->ino == 0)
+        return !is_doubted && seen->ctime_ns <= known->ctime_ns;
+    return seen->ctime_ns == known->ctime_ns ||
+           (seen->ino == known->ino && seen->attributes != known->attributes);
+}
+
+/* Give an origin a version that no source has, so that an import replaces the file. */
+static int outdate(struct names *names, uint64_t ino, struct origin *origin)
+{
+    size_t len = strlen(origin->version);
+
+    if (strchr(origin->version, '!') != NULL || len + 1 == ORIGIN_VERSION_MAX)
+        return 0;
+    memcpy(origin->version + len, "!", 2);
+    return names_origin_put(names, ino, origin);
+}
+
+static void run_stamp(struct names_op *op, struct names *names)
+{
+    struct names_task *task = (struct names_task *)op;
+    const struct proto_req_stamp *req = &task->request->body.stamp;
+    const struct stamp seen = {(int64_t)req->ctime_ns, req->source_ino,
+                               req->attributes};
+    struct stamp known = {};
+    struct origin origin;
+    struct inode inode;
+
+    op->rc = get_own(task, names, req->ino, &inode);
+    if (op->rc == 0)
+        op->rc = names_origin_get(names, req->ino, &origin);
+    if (op->rc != 0)
+        return;
+    op->rc = get_stamp(names, req->ino, &origin, &known);
+    if (op->rc != 0 && op->rc != -ENOENT)
+        return;
+    task->rep.stamp.fits =
+        req->is_proven ||
+        (op->rc == 0 ? fits(&known, &seen, req->is_doubted) : !req->is_doubted);
+    op->rc = 0;
+    if (!task->rep.stamp.fits &&
+        !(origin.flags & (ORIGIN_HAS_CRC | ORIGIN_IS_ARCHIVE)))
+        op->rc = outdate(names, req->ino, &origin);
+    else if (task->rep.stamp.fits && (req->is_proven || known.ino == 0 ||
+                                      seen.ctime_ns > known.ctime_ns))
+        op->rc = names_stamp_put(names, req->ino, &seen);
+}
+
+void op_stamp(struct srv_target *target, struct rpc_request *request)
+{
+    static const struct names_plan plan = {.run = run_stamp, .is_write = true};
+
+    names_task_submit_home(target, request, request->body.stamp.ino, &plan);
+}
+
+/*
  * PARTS_BEGIN
  */
 
+/* The turn takes the place of the fetch's time, so the stamp keeps that. */
 int tier_begin_parts(struct names *names, struct inode *inode,
                      struct origin *origin)
 {
+    struct stamp stamp;
     int rc;
 
     if (origin_has_parts(origin, inode->turn))
         return 0;
+    rc = get_stamp(names, inode->ino, origin, &stamp);
+    if (rc == 0)
+        rc = names_stamp_put(names, inode->ino, &stamp);
+    if (rc != 0 && rc != -ENOENT)
+        return rc;
     inode->state = INODE_ABSENT;
     origin->fetched_ns = -(int64_t)++inode->turn;
     rc = names_origin_put(names, inode->ino, origin);
@@ -268,7 +355,7 @@ static void run_parts_begin(struct names_op *op, struct names *names)
     struct names_task *task = (struct names_task *)op;
     const struct proto_req_parts_begin *req = &task->request->body.parts_begin;
     struct inode *inode = &task->rep.parts_begin.inode;
-    struct origin origin;
+    struct origin origin = {};
 
     op->rc = get_own(task, names, req->ino, inode);
     if (op->rc == 0 && (!inode_is_sealed(inode) || inode_is_coded(inode) ||
@@ -278,6 +365,9 @@ static void run_parts_begin(struct names_op *op, struct names *names)
         op->rc = names_origin_get(names, req->ino, &origin);
     if (op->rc == 0 && req->releases && (origin.flags & ORIGIN_IS_PINNED))
         op->rc = refuse(task, -EBUSY, "the file is pinned");
+    /* Bytes stay that no fetch has brought, and the source must go on fitting them. */
+    if (op->rc == 0 && inode->state == INODE_SEALED && origin.fetched_ns <= 0)
+        origin.fetched_ns = (int64_t)clock_wall(task->target->clock);
     if (op->rc == 0)
         op->rc = tier_begin_parts(names, inode, &origin);
 }

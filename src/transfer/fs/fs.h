@@ -45,7 +45,7 @@ struct fs_entry {
     int64_t atime_ns, ctime_ns;
     uint32_t mode;     /* permission bits */
     uint32_t dir_bits; /* a directory's set-group-ID and sticky bits */
-    uint32_t uid, gid;
+    uint32_t uid, gid, nlink;
     uint32_t token; /* in the cluster: as in struct capstan_stat */
     uint64_t size;
     uint64_t ino;
