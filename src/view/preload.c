@@ -16,7 +16,6 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
-#include <linux/magic.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
@@ -26,6 +25,7 @@
 #include <unistd.h>
 
 constexpr size_t HOSTS_BYTES = 1 << 19;
+constexpr long FUSE_TYPE = 0x65735546; /* in linux/magic.h only from 5.17 on */
 
 /* The program as it was executed. For a script, argv begins with the interpreter. */
 struct call {
@@ -110,8 +110,8 @@ static void relaunch(const struct call *call)
             .words = call->argv + 1,
             .enter = program,
             .directory = directory,
-            .is_on_mount = syscall(SYS_statfs, ".", &fs) == 0 &&
-                           fs.f_type == FUSE_SUPER_MAGIC,
+            .is_on_mount =
+                syscall(SYS_statfs, ".", &fs) == 0 && fs.f_type == FUSE_TYPE,
             .has_terminal = isatty(STDIN_FILENO),
             .hosts = hosts});
     free(hosts);

@@ -18,6 +18,7 @@
 #include "base/clock.h"
 #include "base/mem.h"
 #include "base/number.h"
+#include "base/thread.h"
 #include "transfer/fs/directory.h"
 
 constexpr unsigned IDLE_SEC = 10; /* then a thread ends, but for the last two */
@@ -262,11 +263,9 @@ static size_t next_piece(struct pieces *pieces)
 
     while (pieces->queued == 0 && !tool_interrupted() &&
            (pieces->threads <= 2 || tool_now_ns() < until_ns)) {
-        struct timespec at = clock_timespec(
-            (int64_t)(clock_now(clock_real()) + IDLE_SEC * NS_PER_SEC));
+        struct timespec due = thread_due(IDLE_SEC * NS_PER_SEC);
 
-        pthread_cond_clockwait(&pieces->changed, &pieces->lock, CLOCK_MONOTONIC,
-                               &at);
+        pthread_cond_timedwait(&pieces->changed, &pieces->lock, &due);
     }
     while (i < pieces->count && (pieces->all[i].id == 0 ||
                                  pieces->is_begun[i] || tool_interrupted()))
@@ -392,8 +391,8 @@ struct pieces *pieces_start(const struct mover_options *options,
             .options = options,
             .eviction = eviction,
             .lock = PTHREAD_MUTEX_INITIALIZER,
-            .changed = PTHREAD_COND_INITIALIZER,
             .count = least(2 * options->jobs + 2, CAPSTAN_PIECES_MAX)};
+        thread_cond_init(&pieces->changed);
         for (unsigned i = 0; i < VERIFY_LOCKS; i++)
             pthread_mutex_init(&pieces->verifying[i], nullptr);
         rc = tool_session_open(&options->place, &pieces->session) != TOOL_OK
