@@ -72,6 +72,15 @@ gives 0 "all is exported" run --rescue scratch/*
 [ "$(stat -c %s saved-*/stray)" = 1200000 ] || fail "the stray is not saved"
 echo "ok: an absent stray"
 
+# Earlier results go away and come back, and the watcher dies before it has seen them.
+mkdir -p back/d && echo 1 >back/d/absent && : >back/d/empty
+job 0 "" back --delete sh -ec 'mv mnt/run/d mnt/run/e; capstan commit --wait /run
+    echo 2 >mnt/run/new; capstan commit --wait /run
+    watcher=$(sed -n "s/.*process \([0-9]*\) exports.*/\1/p" said)
+    kill -STOP $watcher; mv mnt/run/e mnt/run/d; kill -KILL $watcher'
+[ "$(cat back/d/absent back/d/empty)" = 1 ] || fail "files that have come back are not exported"
+echo "ok: names that come back"
+
 gives 2 "is a file, but --out" run --scratch scratch --out out/result=/run true
 gives 2 "is a file, but --out" run --scratch scratch --out out/result true
 echo "ok: an --out that is a file"

@@ -260,9 +260,12 @@ static void classify(struct export *export, struct item *item)
         sync_count(sync, SYNC_UNCHANGED, &item->entry);
     if (item->state != ITEM_DUE)
         return;
+    /* A job's watcher that starts anew knows its earlier cuts only by the last commit. */
     item->is_arrived =
-        (old == NULL || commit_find(&last->removed, item->entry.key) != NULL) &&
-        export->cut->kind != COMMIT_FOUND;
+        export->cut->kind == COMMIT_FOUND
+            ? sync->options.is_on_demand && entry == NULL && item->there == NULL
+            : old == NULL || old->is_arrived ||
+                  commit_find(&last->removed, item->entry.key) != NULL;
     item->committed = is_ours && is_stored(export, entry, item) ? entry : NULL;
     if (item->committed != NULL)
         pass_add(&export->pass, commit_examine, item);
@@ -709,7 +712,8 @@ static int try_commit(struct committer *committer, struct cut *cut,
         item->target = NULL;
         item->committed = NULL;
         item->known = 0;
-        item->is_foreign = item->has_grown = item->is_arrived = false;
+        item->is_foreign = item->has_grown = false;
+        item->is_arrived &= cut->kind == COMMIT_FOUND;
         item->is_tail = item->has_tail = false;
     }
     end_intent(&export);
