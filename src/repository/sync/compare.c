@@ -24,6 +24,7 @@
 #include <fnmatch.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/param.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -94,11 +95,6 @@ static int by_version(const void *a_p, const void *b_p)
     return (a->mtime_ns > b->mtime_ns) - (a->mtime_ns < b->mtime_ns);
 }
 
-static int64_t later(int64_t a_ns, int64_t b_ns)
-{
-    return a_ns > b_ns ? a_ns : b_ns;
-}
-
 /* When an export's top may last have become another directory: by a rename, or
  * as a symbolic link that was replaced. A rename sets a directory's ctime
  * alone, while a change of its names sets its mtime too. */
@@ -114,7 +110,7 @@ static int64_t top_renamed_ns(const struct fs *from)
         link_ns = st.ctime_ns;
         side_stat(&side, from->top, true, &st);
     }
-    return later(link_ns, st.ctime_ns != st.mtime_ns ? st.ctime_ns : 0);
+    return MAX(link_ns, st.ctime_ns != st.mtime_ns ? st.ctime_ns : 0);
 }
 
 /* When a file may last have got its key: by its own rename, or by that of a
@@ -122,12 +118,12 @@ static int64_t top_renamed_ns(const struct fs *from)
 static int64_t renamed_ns(const struct inventory *source,
                           const struct item *item, int64_t top_ns)
 {
-    int64_t latest_ns = later(top_ns, item->entry.ctime_ns);
+    int64_t latest_ns = MAX(top_ns, item->entry.ctime_ns);
 
     while (item->parent < source->count) {
         item = &source->items[item->parent];
         if (item->entry.ctime_ns != item->entry.mtime_ns)
-            latest_ns = later(latest_ns, item->entry.ctime_ns);
+            latest_ns = MAX(latest_ns, item->entry.ctime_ns);
     }
     return latest_ns;
 }
@@ -664,7 +660,7 @@ static bool may_be_outdated(const struct comparison *c,
                             const struct capstan_tier_stat *tier)
 {
     return !c->is_export && tier->state == CAPSTAN_SEALED &&
-           c->outside.ctime_ns > later(c->inside.ctime_ns, tier->fetched_ns);
+           c->outside.ctime_ns > MAX(c->inside.ctime_ns, tier->fetched_ns);
 }
 
 static int compare_imported(struct comparison *c, enum origin_match match,
@@ -750,7 +746,9 @@ static int compare_files(struct comparison *c)
                        !(c->marks.is_killed && is_table(c->inside.key));
     c->item->is_crowded = c->marks.is_crowded;
     c->item->lacks_acl = c->is_export && c->marks.lacks_acl;
-    if (rc == 0 && (!is_inside_as_recorded(c) || c->sync->options.is_on_demand))
+    if (rc == 0 && (!is_inside_as_recorded(c) ||
+                    (c->sync->options.is_on_demand &&
+                     (!is_outside_as_recorded(c) || is_in_doubt(c, true)))))
         rc = capstan_tier_stat(c->worker->session, c->inside.ino, &tier);
     if (rc != 0 && rc != -EACCES && rc != -ENOENT && rc != -ESTALE)
         return pass_fail_inside(c->worker, c->inside.key, rc);

@@ -41,10 +41,14 @@ static uint64_t weigh(const struct sync *sync, const void *job)
     if (sync->from->ops->is_flat || sync->to->ops->is_flat ||
         sync->options.is_dry || item->held != NULL || sync->import != NULL ||
         item->entry.type != FS_FILE || item->is_crowded ||
-        transfer_is_absent(sync, item) ||
         (item->there != NULL && item->there->entry.type != FS_FILE))
         return POOL_ALONE;
-    return item->entry.size;
+    if (!transfer_is_absent(sync, item))
+        return item->entry.size;
+    /* Only names are made, and a worker then looks each directory up once. */
+    return item->committed != NULL && item->entry.ctime_ns <= sync->committed_ns
+               ? 0
+               : POOL_ALONE;
 }
 
 /* Count a file of a batch, or copy it by itself.
@@ -63,7 +67,11 @@ static int end_batched(struct worker *worker, struct transfer *transfer, int rc)
 
 static int copy_batch(struct worker *worker, void **jobs, size_t count)
 {
-    struct transfer *transfers = mem_calloc(count, sizeof(*transfers));
+    const struct sync *sync = worker->pass->sync;
+    struct transfer *transfers =
+        sync->options.is_on_demand && sync->committed_ns != 0
+            ? NULL
+            : mem_calloc(count, sizeof(*transfers));
     struct copier *copier = &worker->copier;
     struct copy *copies[BATCH_FILES] = {NULL};
     int rc = 0;

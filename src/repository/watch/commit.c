@@ -428,10 +428,9 @@ static int find_changes(struct export *export)
                 *behind = items + pass->source->count;
     bool is_found = export->cut->kind == COMMIT_FOUND;
 
-    for (struct item *item = items; item < behind; item++) {
+    for (struct item *item = items; item < behind; item++)
         if (item->entry.type != FS_DIRECTORY)
             classify(export, item);
-    }
     pass_wait(pass);
     for (struct item *item = items; item < behind; item++)
         item->is_compared = item->state == ITEM_DUE ||

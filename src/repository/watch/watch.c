@@ -81,8 +81,7 @@ static void await_news(struct watch *watch, uint64_t ns)
 
 static uint64_t tick_ns(const struct watch *watch)
 {
-    return watch->cutter.rest_ns / 2 < TICK_NS ? watch->cutter.rest_ns / 2
-                                               : TICK_NS;
+    return least(watch->cutter.rest_ns / 2, TICK_NS);
 }
 
 static struct commit_status read_status(struct watch *watch)
