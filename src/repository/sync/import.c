@@ -141,6 +141,7 @@ static int replace(struct arrival *file, const char *temporary,
 
 static int make_file(struct sync *sync, struct arrival *file)
 {
+    const struct fs_entry no_bytes = {.key = ""};
     const struct item *item = file->item;
     char path[PATH_MAX], temporary[PATH_MAX];
     int rc;
@@ -159,8 +160,7 @@ static int make_file(struct sync *sync, struct arrival *file)
         return fail(sync, file, rc);
     progress_add(&sync->progress, file->softness != 0 ? item->entry.size : 1);
     sync_count(sync, rc == 0 ? SYNC_COPIED : SYNC_UNCHANGED,
-               file->softness != 0 ? &(struct fs_entry){.key = ""}
-                                   : &item->entry);
+               file->softness != 0 ? &no_bytes : &item->entry);
     return 0;
 }
 
