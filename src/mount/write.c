@@ -24,9 +24,6 @@
 #include <string.h>
 #include <unistd.h>
 
-#define ASIDE_MIN                                                              \
-    (256u << 10) /* bytes whose drop takes longer than a thread's start */
-
 /* A write past the cache is not buffered while another opening uses the cache. */
 static bool may_wait(struct fuse_fs *fs, const struct open_file *file,
                      const struct fuse_file_info *info)
@@ -88,8 +85,7 @@ struct file_write {
     struct byte_range stale; /* pages to drop before the answer */
     uint64_t padded;         /* an earlier page to drop; or FILE_END */
     uint64_t last_read; /* the ticket with which its first page was filled */
-    pthread_t dropper;
-    bool has_dropper;
+    bool has_dropped;   /* the pages of io.passing */
     bool has_doubtful_zeros;
     bool is_ended; /* for its twins and its coherence */
 };
@@ -175,30 +171,43 @@ static void drop_written(struct fuse_fs *fs, const struct file_write *write)
             write->io.ticket);
 }
 
-static void *run_passing_drop(void *ctx)
-{
-    const struct file_write *write = ctx;
-
-    notify_drop(fs_of(write->req)->fuse, write->bytes.ino, write->io.passing);
-    return NULL;
-}
-
-/* Drop the pages that get no twins, which are unlocked and mapped by nobody. Another
- * thread drops many, while this one writes. */
+/* Drop the pages that get no twins, which are unlocked and mapped by nobody. */
 static void drop_passing(struct file_write *write)
 {
+    if (write->io.passing.end == 0 || write->has_dropped)
+        return;
+    write->has_dropped = true;
     worker_busy();
-    write->has_dropper =
-        write->bytes.size >= ASIDE_MIN &&
-        pthread_create(&write->dropper, NULL, run_passing_drop, write) == 0;
-    if (!write->has_dropper)
-        run_passing_drop(write);
+    notify_drop(fs_of(write->req)->fuse, write->bytes.ino, write->io.passing);
+}
+
+static thread_local struct file_write *sent_write;
+
+static void drop_sent(void)
+{
+    worker_busy();
+    drop_passing(sent_write);
+}
+
+/* Write, and drop the pages while the server works. */
+static int write_dropping(struct file_write *write, struct capstan_file *file)
+{
+    const struct page_bytes *bytes = &write->bytes;
+    size_t done;
+    int rc;
+
+    sent_write = write;
+    capstan_session_on_request(worker_self()->session, drop_sent);
+    rc = capstan_file_write(file, bytes->offset, bytes->data, bytes->size,
+                            &done);
+    capstan_session_on_request(worker_self()->session, worker_busy);
+    sent_write = NULL;
+    return rc;
 }
 
 static struct byte_range end_twins(struct file_write *write, bool is_done)
 {
-    if (write->has_dropper)
-        pthread_join(write->dropper, NULL);
+    drop_passing(write);
     return twins_end_write(fs_of(write->req)->twins, &write->io, &write->bytes,
                            is_done);
 }
@@ -318,7 +327,6 @@ static void op_write(fuse_req_t req, fuse_ino_t ino, const char *data,
     struct fuse_fs *fs = fs_of(req);
     struct append_hold *hold = NULL;
     struct capstan_file *file;
-    size_t done;
     int rc;
 
     fs_changed(fs);
@@ -335,9 +343,8 @@ static void op_write(fuse_req_t req, fuse_ino_t ino, const char *data,
     if (rc == 0 && is_cached)
         restore_zeroed(&write, (info->flags & O_APPEND) != 0);
     twins_begin_write(fs->twins, &write.bytes, way_of(fs, info), &write.io);
-    if (write.io.passing.end != 0)
-        drop_passing(&write);
     if (rc == 0 && may_wait(fs, open_file, info)) {
+        drop_passing(&write);
         set_id_drop(req, open_file);
         opens_pass_first(open_file);
         open_file->is_dirty = true;
@@ -348,11 +355,10 @@ static void op_write(fuse_req_t req, fuse_ino_t ino, const char *data,
         rc = write_first(req, open_file, file, &write.bytes);
     } else if (rc == 0) {
         begin_write(req, open_file);
-        rc =
-            info->flags & O_APPEND
-                ? append_write(&fs->appends, file, data, size,
-                               may_be_cut(&write), &hold)
-                : capstan_file_write(file, (uint64_t)offset, data, size, &done);
+        rc = info->flags & O_APPEND
+                 ? append_write(&fs->appends, file, data, size,
+                                may_be_cut(&write), &hold)
+                 : write_dropping(&write, file);
     }
     if (rc == 0 && must_sync(open_file, info))
         rc = file_sync(req, open_file);
