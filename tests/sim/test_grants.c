@@ -520,7 +520,8 @@ static void work(struct capstan_session *session)
             capstan_session_poll_recalls(session);
         } else if (session->owns_grants && step % 4 == 0) {
             capstan_session_forget(session);
-            session->answer = cache_answer_call; /* as after many lookups */
+            session->answer =
+                session->grants->answer; /* as after many lookups */
         }
     }
     if (session->owns_grants)

@@ -93,7 +93,8 @@ struct capstan_grants {
     int event_fd;  /* wakes the listener; -1: nothing does */
     bool has_work; /* for the listener */
     unsigned nconfirming;
-    /* These three are for a session's own cache. */
+    /* These four are for a session's own cache. The first becomes the session's. */
+    bool (*answer)(struct capstan_session *session, struct cli_call *call);
     bool has_ended;
     unsigned nlookups; /* since `counted_ns` */
     uint64_t counted_ns;
@@ -173,9 +174,6 @@ void cache_revoke(struct capstan_grants *grants, uint16_t target, uint64_t key);
 
 /** Forget all of a target. */
 void cache_revoke_all(struct capstan_grants *grants, uint16_t target);
-
-/** Answer a call from the cache, or else make it ask for a grant if it can have one. */
-bool cache_answer_call(struct capstan_session *session, struct cli_call *call);
 
 /** Have the listener send GRANT_CONFIRM to a target. */
 void listener_call(struct capstan_grants *grants, struct grant_target *target);

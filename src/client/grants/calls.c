@@ -233,7 +233,8 @@ static bool has_pass(struct capstan_session *session,
 
 static void take(struct rpc_call *rpc, int rc, const union proto_rep *reply);
 
-bool cache_answer_call(struct capstan_session *session, struct cli_call *call)
+/* Answer a call from the cache, or else make it ask for a grant if it can have one. */
+static bool answer_call(struct capstan_session *session, struct cli_call *call)
 {
     struct capstan_grants *grants = session->grants;
     struct cli_granted *granted = &call->granted;
@@ -612,6 +613,19 @@ void capstan_session_use_grants(struct capstan_session *session,
 
     session->grants = grants;
     session->hints = &grants->hints;
-    session->answer = cache_answer_call;
+    session->answer = answer_call;
     rpc_track(session->rpc, &tracker, grants);
+}
+
+int capstan_session_fetch_ahead(struct capstan_session *session, size_t bytes)
+{
+    struct capstan_grants *grants;
+
+    if (capstan_grants_create(bytes, &grants) != 0)
+        return -ENOMEM;
+    capstan_session_use_grants(session, grants);
+    grants->answer = answer_call;
+    session->answer = NULL;
+    session->owns_grants = session->keeps_grants = true;
+    return 0;
 }

@@ -226,18 +226,6 @@ bool capstan_session_expects_recalls(const struct capstan_session *session)
  * A session's own cache. Only the session's owner uses it, so it needs no lock here.
  */
 
-int capstan_session_fetch_ahead(struct capstan_session *session, size_t bytes)
-{
-    struct capstan_grants *grants;
-
-    if (capstan_grants_create(bytes, &grants) != 0)
-        return -ENOMEM;
-    capstan_session_use_grants(session, grants);
-    session->answer = NULL;
-    session->owns_grants = session->keeps_grants = true;
-    return 0;
-}
-
 uint32_t capstan_session_poll_recalls(struct capstan_session *session)
 {
     struct capstan_grants *grants = session->grants;

@@ -143,7 +143,7 @@ static void count_lookup(struct capstan_session *session,
         grants->nlookups = 0;
     }
     if (++grants->nlookups == BURST_LOOKUPS)
-        session->answer = cache_answer_call;
+        session->answer = grants->answer;
 }
 
 void cli_grants_prefetch(struct capstan_session *session,
