@@ -361,18 +361,22 @@ static void set_search(unsigned way, bool may)
         {.valid = CAPSTAN_SET_UID, .uid = may ? OTHER : OWNER},
         {.valid = CAPSTAN_SET_GID, .gid = may ? OTHER : OWNER}};
     uint8_t bytes[ACL_BYTES_MAX];
+    size_t len = acl_encode(&acl, bytes);
+    int rc;
 
-    CU_ASSERT_EQUAL(way < 3
-                        ? capstan_setattr(root(), "/closed", 0, &changes[way])
-                        : capstan_xattr_set(root(), ino.dir, ACL_XATTR_ACCESS,
-                                            bytes, acl_encode(&acl, bytes), 0),
-                    0);
+    if (way < 3)
+        rc = capstan_setattr(root(), "/closed", 0, &changes[way]);
+    else
+        rc =
+            capstan_xattr_set(root(), ino.dir, ACL_XATTR_ACCESS, bytes, len, 0);
+    CU_ASSERT_EQUAL(rc, 0);
 }
 
 /* @return how many targets admit a lookup in /closed, whichever has the name. */
 static unsigned targets_that_admit(void)
 {
-    union proto_req req = {.lookup = {ino.dir, {(const uint8_t *)"file", 4}}};
+    union proto_req req = {
+        .lookup = {.parent = ino.dir, .text = {(const uint8_t *)"file", 4}}};
     unsigned count = 0;
 
     for (uint16_t target = 1; target <= 4; target++)
