@@ -59,17 +59,6 @@ static int find(struct comparison *c, struct capstan_session *session,
     return dir != 0 ? capstan_lookup_at(session, dir, name, 0, st) : -ENOENT;
 }
 
-/* @return 0, 1 if they differ, or a code of the library. */
-static int compare_xattrs(struct capstan_session *session,
-                          const struct entry *entry,
-                          const struct capstan_stat *st)
-{
-    char now[UPLOAD_XATTRS_MAX];
-    int rc = upload_read_xattrs(session, st->ino, now);
-
-    return rc != 0 ? rc : strcmp(now, entry->xattrs) != 0;
-}
-
 /* Name the first difference, or return NULL. A directory's mtime is none. */
 static const char *difference(const struct contents *contents,
                               const struct entry *entry,
@@ -77,6 +66,7 @@ static const char *difference(const struct contents *contents,
 {
     const struct capstan_stat *saved = &entry->stat;
     bool is_directory = st->type == CAPSTAN_DIRECTORY;
+    char xattrs[UPLOAD_XATTRS_MAX];
     struct acls acls;
 
     if (entry->flags & ENTRY_MISSING)
@@ -95,7 +85,8 @@ static const char *difference(const struct contents *contents,
         return "has another owner, group or mode";
     if (!is_directory && st->mtime_ns != saved->mtime_ns)
         return "has another mtime";
-    *rc_out = compare_xattrs(contents->session, entry, st);
+    if ((*rc_out = upload_read_xattrs(contents->session, st->ino, xattrs)) == 0)
+        *rc_out = strcmp(xattrs, entry->xattrs) != 0;
     return *rc_out != 0 ? "has other extended attributes or ACLs" : NULL;
 }
 
