@@ -35,6 +35,12 @@ trial 8 io500 --files 8 "$build/benchmarks/names_load" capstan
 
 trial 16 hdf5_jobs capstan
 trial 40 calls capstan
+"$top/benchmarks/job_start" --build "$build" 100 | grep -cE '^(import|out) +100( +[0-9.]+){3}$' | grep -x 2
+if command -v glusterd && command -v rclone; then
+    "$top/benchmarks/first_epoch" --build "$build" --seconds 3 0.1 shards place capstan | grep ' capstan '
+else
+    echo "left out: first_epoch, for GlusterFS and rclone are not installed"
+fi
 if command -v "${IOR:-ior}" && command -v "${MDTEST:-mdtest}"; then
     trial 8 ior_jobs --ranks 2 --patterns hard-lazy,collective,md-hard capstan
 else
