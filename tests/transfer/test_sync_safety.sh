@@ -335,3 +335,25 @@ reads /disk/shard disk/shard
 quietly '0 1 0' --exclude lost+found --exclude 'private-*' disk capstan:/disk
 quietly '0 1 0' capstan:/disk disk
 chmod 700 disk/lost+found
+
+# While no watcher runs, a directory comes back. A person's removal stays in force.
+mkdir -p back/d && echo 1 >back/d/one && echo 2 >back/unwanted && echo 3 >back/stays
+cap sync back capstan:/back
+watch --delete capstan:/back back
+cap mv /back/d /away
+for name in first second; do
+    put $name /back/$name
+    cap commit --wait /back
+done
+rm back/unwanted
+for name in third fourth; do
+    kill -KILL "$watcher"
+    soon test ! -d "/proc/$watcher"
+    [ $name = third ] || cap mv /away /back/d
+    watch --delete capstan:/back back
+    put $name /back/$name
+    cap commit --wait /back
+done
+has_text 1 back/d/one || fail "a directory that has come back is not exported"
+[ ! -e back/unwanted ] || fail "a file that a person has removed is exported again"
+echo "ok: names that come back"

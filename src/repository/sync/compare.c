@@ -430,6 +430,16 @@ static int compare_bytes(struct comparison *c)
     return in_sum == out_sum;
 }
 
+static int keep_record(struct comparison *c, const struct sync_record *record)
+{
+    int rc = c->sync->options.is_dry
+                 ? 0
+                 : record_write(c->worker->session, c->inside.ino, c->path,
+                                record, c->marks.is_crowded);
+
+    return rc == 0 ? 0 : pass_fail_inside(c->worker, c->inside.key, rc);
+}
+
 /* Write a sync record that both files are equal, and count them unchanged.
  * @param is_racy  as it was before the two were compared. */
 static int record_agreement(struct comparison *c, bool is_racy)
@@ -442,13 +452,9 @@ static int record_agreement(struct comparison *c, bool is_racy)
         .token = c->inside.token,
         .has_crc = c->has_crc,
         .crc = c->crc};
-    int rc = c->sync->options.is_dry
-                 ? 0
-                 : record_write(c->worker->session, c->inside.ino, c->path,
-                                &record, c->marks.is_crowded);
 
-    return rc == 0 ? leave_unchanged(c->sync, c->item)
-                   : pass_fail_inside(c->worker, c->inside.key, rc);
+    return keep_record(c, &record) == 0 ? leave_unchanged(c->sync, c->item)
+                                        : -1;
 }
 
 /* Compare a file's origin with the outside file. The origin's repository may
@@ -654,19 +660,13 @@ static int compare_alike(struct comparison *c, bool is_as_recorded)
     return c->is_export ? replace_recorded(c) : copy(c->item, NULL);
 }
 
-/* True if an imported file has bytes in the cluster that its source may no
- * longer have, although that has kept its size and time. */
-static bool may_be_outdated(const struct comparison *c,
-                            const struct capstan_tier_stat *tier)
-{
-    return !c->is_export && tier->state == CAPSTAN_SEALED &&
-           c->outside.ctime_ns > MAX(c->inside.ctime_ns, tier->fetched_ns);
-}
-
 static int compare_imported(struct comparison *c, enum origin_match match,
                             const struct capstan_tier_stat *tier)
 {
-    bool is_doubted = may_be_outdated(c, tier);
+    /* The source may have other bytes than the cluster, under its size and time. */
+    bool is_doubted =
+        !c->is_export && tier->state == CAPSTAN_SEALED &&
+        c->outside.ctime_ns > MAX(c->inside.ctime_ns, tier->fetched_ns);
     int rc = 1;
 
     if (match == ORIGIN_SAME && (c->is_verifying || is_doubted))
@@ -688,10 +688,16 @@ static int compare_imported(struct comparison *c, enum origin_match match,
  * conflict. */
 static int compare_missing(struct comparison *c)
 {
-    if (is_inside_as_recorded(c) && !c->record.is_export &&
-        c->worker->pass->there.count > 0 && !c->item->is_arrived)
-        return settle_conflict(c, "has been removed since it was last synced");
-    return copy(c->item, NULL);
+    bool was_missed = c->record.is_missed;
+
+    c->item->is_arrived &= !(c->sync->is_adopting && was_missed);
+    if (!is_inside_as_recorded(c) || c->record.is_export ||
+        c->worker->pass->there.count == 0 || c->item->is_arrived)
+        return copy(c->item, NULL);
+    c->record.is_missed = true;
+    if (!was_missed && keep_record(c, &c->record) != 0)
+        return -1;
+    return settle_conflict(c, "has been removed since it was last synced");
 }
 
 static bool has_name(const char *key, const char *const *patterns)

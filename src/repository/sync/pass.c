@@ -205,12 +205,6 @@ static bool is_of_share(const struct sync *sync, const struct item *item)
            (item->there == NULL || item->there->entry.type == FS_FILE);
 }
 
-static bool is_copied(const struct sync *sync, const struct item *item)
-{
-    return item->entry.type != FS_SPECIAL &&
-           !(item->entry.type == FS_SYMLINK && sync->to->ops->is_flat);
-}
-
 /* True if the source, in S3, also has a directory of this name. */
 static bool is_second(const struct pass *pass, const struct item *item)
 {
@@ -248,7 +242,8 @@ static void visit(struct pass *pass, struct item *item)
     } else if (is_second(pass, item)) {
         refuse(pass, item,
                "is an object and a prefix; only the prefix is copied");
-    } else if (!is_copied(sync, item)) {
+    } else if (entry->type == FS_SPECIAL ||
+               (entry->type == FS_SYMLINK && sync->to->ops->is_flat)) {
         sync_tell(sync, sync->from, entry->key, "skipped: %s",
                   entry->type == FS_SPECIAL
                       ? "not a regular file"

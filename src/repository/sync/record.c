@@ -28,7 +28,7 @@
 #define SECOND ((int64_t)NS_PER_SEC)
 #define SKEW_NS (3600 * SECOND) /* of a file server's clock */
 
-enum { IS_EXPORT = 1, IS_RACY = 2, HAS_REPLACED = 4 };
+enum { IS_EXPORT = 1, IS_RACY = 2, HAS_REPLACED = 4, IS_MISSED = 8 };
 
 struct file_version file_version_of(const struct fs_entry *entry)
 {
@@ -74,6 +74,7 @@ static bool decode(const char *text, struct sync_record *record)
     text = end;
     record->is_export = (flags & IS_EXPORT) != 0;
     record->is_racy = (flags & IS_RACY) != 0;
+    record->is_missed = (flags & IS_MISSED) != 0;
     record->has_replaced = (flags & HAS_REPLACED) != 0;
     if (!decode_version(&text, &record->inside) ||
         !decode_version(&text, &record->outside) ||
@@ -175,7 +176,8 @@ void record_encode(const char *path, const struct sync_record *record,
     int len =
         snprintf(text->value, sizeof(text->value), "%d",
                  record->is_export * IS_EXPORT + record->is_racy * IS_RACY +
-                     record->has_replaced * HAS_REPLACED);
+                     record->has_replaced * HAS_REPLACED +
+                     record->is_missed * IS_MISSED);
 
     for (size_t i = 0; i < 3; i++)
         len += snprintf(text->value + len, sizeof(text->value) - (size_t)len,

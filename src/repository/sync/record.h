@@ -31,6 +31,7 @@ struct sync_record {
     bool is_export; /* else it was copied into the cluster */
     /* The source was so recent that it could change without a new mtime. */
     bool is_racy;
+    bool is_missed; /* an export has found that somebody removed the source */
     /* The cluster's file may have other bytes under its recorded time. */
     bool is_touched;
     /* An export is recorded before it is published, and may never be. */

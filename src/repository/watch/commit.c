@@ -260,10 +260,11 @@ static void classify(struct export *export, struct item *item)
         sync_count(sync, SYNC_UNCHANGED, &item->entry);
     if (item->state != ITEM_DUE)
         return;
-    /* A job's watcher that starts anew knows its earlier cuts only by the last commit. */
+    /* A watcher that starts anew knows its earlier cuts only by the last commit. */
     item->is_arrived =
         export->cut->kind == COMMIT_FOUND
-            ? sync->options.is_on_demand && entry == NULL && item->there == NULL
+            ? (sync->options.is_on_demand || last->number != 0) &&
+                  entry == NULL && item->there == NULL
             : old == NULL || old->is_arrived ||
                   commit_find(&last->removed, item->entry.key) != NULL;
     item->committed = is_ours && is_stored(export, entry, item) ? entry : NULL;
