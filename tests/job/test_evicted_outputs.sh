@@ -77,7 +77,8 @@ mkdir -p back/d && echo 1 >back/d/absent && : >back/d/empty
 job 0 "" back --delete sh -ec 'mv mnt/run/d mnt/run/e; capstan commit --wait /run
     echo 2 >mnt/run/new; capstan commit --wait /run
     watcher=$(sed -n "s/.*process \([0-9]*\) exports.*/\1/p" said)
-    kill -STOP $watcher; mv mnt/run/e mnt/run/d; kill -KILL $watcher'
+    kill -STOP $watcher; mv mnt/run/e mnt/run/d; kill -KILL $watcher
+    while [ -d /proc/$watcher ]; do sleep 0.05; done'
 [ "$(cat back/d/absent back/d/empty)" = 1 ] || fail "files that have come back are not exported"
 echo "ok: names that come back"
 
