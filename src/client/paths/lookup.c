@@ -244,7 +244,8 @@ int cli_dir_attrs(struct capstan_session *session, uint64_t dir,
     struct cli_found found = {.want = 0};
     int rc;
 
-    if (cli_attrs_find(session->dirs, dir, clock_now(session->clock),
+    /* A lease that was running when the call began serves the whole call. */
+    if (cli_attrs_find(session->dirs, dir, deadline_ns - session->timeout_ns,
                        inode_out))
         return 0;
     rc = cli_getattr(session, dir, deadline_ns, what, &found);
