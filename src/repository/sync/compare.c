@@ -667,6 +667,7 @@ static int compare_imported(struct comparison *c, enum origin_match match,
     bool is_doubted =
         !c->is_export && tier->state == CAPSTAN_SEALED &&
         c->outside.ctime_ns > MAX(c->inside.ctime_ns, tier->fetched_ns);
+    bool has_bytes = tier->state != CAPSTAN_ABSENT || tier->size == 0;
     int rc = 1;
 
     if (match == ORIGIN_SAME && (c->is_verifying || is_doubted))
@@ -677,7 +678,7 @@ static int compare_imported(struct comparison *c, enum origin_match match,
         return is_doubted ? record_agreement(c, false)
                           : leave_unchanged(c->sync, c->item);
     if (!c->is_export || c->sync->options.is_overwriting ||
-        (c->outside.key == NULL && c->item->is_arrived))
+        (c->outside.key == NULL && c->item->is_arrived && has_bytes))
         return copy(c->item, NULL);
     return skip(c->worker, c->item,
                 c->outside.key != NULL ? "changed" : "been removed");

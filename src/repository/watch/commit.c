@@ -222,14 +222,6 @@ static bool is_stored(const struct export *export,
             (item->has_tail && item->there->entry.size >= entry->size));
 }
 
-/* The source came from an older commit, since a newer one is damaged. So the plain
- * tree may lack the file, or have a version that nobody can tell from an edit. */
-static void replace_damaged(struct item *item)
-{
-    item->state = ITEM_COPY;
-    item->is_foreign = true;
-}
-
 /* Decide what the manifests can decide, and leave the rest to compare_item(). */
 static void classify(struct export *export, struct item *item)
 {
@@ -275,8 +267,12 @@ static void classify(struct export *export, struct item *item)
     else if (item->there == NULL
                  ? committer->base.number != committer->base.newest
                  : is_ours && (committer->commits.newest != last->number ||
-                               !commit_was_seen(committer, entry)))
-        replace_damaged(item);
+                               !commit_was_seen(committer, entry))) {
+        /* The source came from an older commit, since a newer one is damaged. So the plain
+         * tree may lack the file, or have a version that nobody can tell from an edit. */
+        item->state = ITEM_COPY;
+        item->is_foreign = true;
+    }
 }
 
 /* Leave only those items of the repository due that --delete may take. */
