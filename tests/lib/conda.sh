@@ -13,7 +13,7 @@
 # CAPSTAN_TEST_CONDA does so for `torch`.
 
 CONDA_DEFAULT="torch tables"
-conda_root=${XDG_CACHE_HOME:-${CAPSTAN_TEST_HOME:-$HOME}/.cache}/capstan/conda
+conda_root=$(realpath -m "${XDG_CACHE_HOME:-${CAPSTAN_TEST_HOME:-$HOME}/.cache}/capstan/conda")
 conda_seconds=400 # within a test's own limit
 conda_toolchain="gcc_impl_linux-64=16 isa-l yaml xxhash libsodium jansson libmd munge libutf8proc libnuma libfuse3"
 

@@ -12,7 +12,8 @@
 # All stay in ${XDG_CACHE_HOME:-~/.cache}/capstan/pip. The pins are for Python 3.11, which
 # CAPSTAN_TEST_PIP_PYTHON names if /usr/bin/python3 is another.
 
-pip_root=${XDG_CACHE_HOME:-${CAPSTAN_TEST_HOME:-$HOME}/.cache}/capstan/pip
+# An environment keeps the path by which it was made, and a link to it may go.
+pip_root=$(realpath -m "${XDG_CACHE_HOME:-${CAPSTAN_TEST_HOME:-$HOME}/.cache}/capstan/pip")
 
 # pip_sync NAME: install its pins, and remove the packages that are no longer among them. A
 # copy of the pins marks the environment as whole.
