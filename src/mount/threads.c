@@ -48,6 +48,7 @@
 #define READERS_MAX 2u /* a second one only while requests queue */
 #define SPIN_NS 50000u /* for a request, before one of them sleeps */
 #define WAKE_SEC 2
+#define OPCODE_STATX 52u    /* in linux/fuse.h only from 6.6 on */
 #define WAKE_ALL_EVERY 150u /* times: well within a lease */
 #define WAKE_SIGNAL SIGALRM
 
@@ -250,6 +251,14 @@ struct in_flight *thread_pool_in_flight(const struct thread_pool *pool)
     return pool->in_flight;
 }
 
+/* libfuse 3.18 never answers this request if it was built without statx(2). It answers
+ * an unknown opcode with ENOSYS, and Linux then sends GETATTR instead. */
+static void hide_statx(struct fuse_in_header *header)
+{
+    if (header->opcode == OPCODE_STATX)
+        header->opcode = 0;
+}
+
 static void process(struct member *member)
 {
     struct thread_pool *pool = member->face.pool;
@@ -262,6 +271,7 @@ static void process(struct member *member)
         take_caller(&member->face, &member->buf);
         request.job = member->face.caller.job;
         close_left(member);
+        hide_statx(member->buf.mem);
         fuse_session_process_buf(pool->fuse, &member->buf);
     }
     in_flight_end(pool->in_flight, &request);
