@@ -70,6 +70,10 @@ use_tarball() {
     capstan up --provider 'tcp;ofi_rxm' --wait 300
     CAPSTAN_NO_SHORTCUT=1 capstan put shared/data /
     CAPSTAN_NO_SHORTCUT=1 capstan get /data - | cmp - shared/data
+    # The time of birth takes FUSE_STATX, which the tarball's libfuse must not drop.
+    mkdir mnt && capstan mount mnt
+    [ "$(timeout -s KILL 60 stat -c '%W %s' mnt/data)" = '0 5000000' ]
+    capstan umount mnt
     capstan down --purge
 }
 
