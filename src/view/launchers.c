@@ -37,7 +37,7 @@
 #define SSH_LETTERS_VALUE "BbcDEeFIiJLlmoPpRSw"
 #define SSH_LETTERS_FLAG "46AaCfgKkMnqTtvXxYy"
 
-constexpr size_t SRUN_ADDED_MAX = 6; /* words, for one command */
+constexpr size_t SRUN_ADDED_MAX = 8; /* words, for one command */
 
 /* True if a list with commas has this item. */
 static bool is_listed(const char *list, const char *item, size_t length)
@@ -195,6 +195,10 @@ static const char **add_enter(const char **to, const struct view_launch *launch,
     if (launch->is_on_mount && !options->has_files)
         *to++ = "--chdir=/";
     *to++ = launch->enter;
+    if (launch->preloads != NULL) {
+        *to++ = "-P";
+        *to++ = launch->preloads;
+    }
     *to++ = "-C";
     *to++ = directory;
     *to++ = "--";

@@ -1,7 +1,10 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
- * VIEW/enter [-C DIRECTORY] [--] COMMAND...: runs a command in the view. The name by
- * which this program is called tells the view, so it needs no environment.
+ * VIEW/enter [-C DIRECTORY] [-P LIBRARIES] [--] COMMAND...: runs a command in the view.
+ * The name by which this program is called tells the view, so it needs no environment.
+ *
+ * -P names what preload.c has taken from the end of srun's LD_PRELOAD. It goes back only
+ * if srun has handed that variable on.
  */
 #include "view/view.h"
 
@@ -15,9 +18,9 @@
 /* Let the command's own launchers take the view along. The library comes first, so that
  * its constructor runs after those of libraries that wrap syscall(2).
  * @return 0 or -errno. */
-static int set_variables(const char *view)
+static int set_variables(const char *view, const char *later)
 {
-    const char *others = getenv("LD_PRELOAD");
+    const char *others = getenv("LD_PRELOAD"), *first, *second;
     char link[PATH_MAX], library[PATH_MAX] = "", *list;
 
     snprintf(link, sizeof(link), "%s/" VIEW_LIBRARY, view);
@@ -26,10 +29,13 @@ static int set_variables(const char *view)
         return -errno;
     if (others == NULL)
         others = "";
-    if (strstr(others, library) != NULL)
+    if (strstr(others, library) == NULL)
+        first = library, second = others;
+    else if (strstr(others, later) == NULL)
+        first = others, second = later;
+    else
         return 0;
-    if (asprintf(&list, "%s%s%s", library, *others != '\0' ? ":" : "", others) <
-        0)
+    if (asprintf(&list, "%s%s%s", first, *second != '\0' ? ":" : "", second) < 0)
         return -ENOMEM;
     return setenv("LD_PRELOAD", list, 1) == 0 ? 0 : -errno;
 }
@@ -44,12 +50,12 @@ static int usage(void)
 
 int main(int argc, char **argv)
 {
-    const char *directory = NULL;
+    const char *directory = NULL, *later = "";
     char *view = argv[0];
     int option, rc;
 
-    while ((option = getopt(argc, argv, "+C:")) == 'C')
-        directory = optarg;
+    while ((option = getopt(argc, argv, "+C:P:")) == 'C' || option == 'P')
+        *(option == 'C' ? &directory : &later) = optarg;
     if (option != -1 || optind == argc || *view != '/')
         return usage();
     *strrchr(view, '/') = '\0';
@@ -61,7 +67,7 @@ int main(int argc, char **argv)
         else
             fprintf(stderr, "capstan: %s: %m\n", directory);
     }
-    if (rc != 0 || (rc = set_variables(view)) != 0)
+    if (rc != 0 || (rc = set_variables(view, later)) != 0)
         view_refuse(argv[optind], rc);
     execvp(argv[optind], argv + optind);
     rc = errno;

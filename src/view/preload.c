@@ -96,14 +96,31 @@ static char *read_hosts(const char *view)
     return text;
 }
 
+/* Each task of srun executes VIEW/enter first, which needs no other library than this
+ * one. @return those behind it in LD_PRELOAD, or NULL if they stay there. */
+static char *later_preloads(const struct call *call, const char *program)
+{
+    char *list = getenv("LD_PRELOAD");
+    char *own = list != NULL ? strstr(list, VIEW_LIBRARY_NAME ":") : NULL;
+
+    for (char *const *word = call->argv; *word != NULL; word++)
+        if (strcmp(*word, program) == 0)
+            return NULL;
+    return own != NULL ? own + strlen(VIEW_LIBRARY_NAME ":") : NULL;
+}
+
 static void relaunch(const struct call *call)
 {
-    char program[PATH_MAX], directory[PATH_MAX];
+    bool is_srun = strcmp(basename(call->file), "srun") == 0;
+    char program[PATH_MAX], directory[PATH_MAX], *preloads = NULL;
+    char *later = NULL;
     char *hosts = read_hosts(call->view);
     const char **words = NULL;
     struct statfs fs;
 
     snprintf(program, sizeof(program), "%s/" VIEW_ENTER, call->view);
+    if (is_srun && (later = later_preloads(call, program)) != NULL)
+        preloads = strdup(later);
     if (hosts != NULL && syscall(SYS_getcwd, directory, sizeof(directory)) > 0)
         words = view_launch_rewrite(&(struct view_launch){
             .name = basename(call->file),
@@ -113,12 +130,16 @@ static void relaunch(const struct call *call)
             .is_on_mount =
                 syscall(SYS_statfs, ".", &fs) == 0 && fs.f_type == FUSE_TYPE,
             .has_terminal = isatty(STDIN_FILENO),
-            .hosts = hosts});
+            .hosts = hosts,
+            .preloads = preloads});
     free(hosts);
-    if (words == NULL)
+    if (words == NULL) {
+        free(preloads);
         return;
-    if (strcmp(basename(call->file), "srun") == 0 &&
-        getenv("SLURM_JOB_ID") == NULL)
+    }
+    if (preloads != NULL)
+        later[-1] = '\0'; /* in the environment that srun gets */
+    if (is_srun && getenv("SLURM_JOB_ID") == NULL)
         dprintf(STDERR_FILENO,
                 "capstan: srun: other nodes lack the job's directories; start "
                 "`capstan run` under sbatch or salloc\n");

@@ -61,6 +61,7 @@ struct view_launch {
     bool is_on_mount;      /* that directory may exist only in the view */
     bool has_terminal;     /* as standard input */
     const char *hosts;     /* the text of VIEW_HOSTS */
+    const char *preloads;  /* what VIEW/enter adds to LD_PRELOAD; or NULL */
 };
 
 /** Rewrite the arguments of srun or ssh, so that the command runs under VIEW/enter.
