@@ -30,7 +30,7 @@ die() {
 readme_commands() {
     top_srcdir=$top example README "Trying it" all
     top_srcdir=$top example README "A cluster that stays" all
-    top_srcdir=$top example README "" 3 | sed -n 's|^\(benchmarks/demo\) .*|cd .. \&\& \1|p'
+    top_srcdir=$top example README "" all | sed -n 's|^\(benchmarks/demo\) .*|cd .. \&\& \1|p'
 }
 
 # As an installer leaves it, but that apt asks nothing and starts no service.
