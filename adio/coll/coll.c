@@ -30,6 +30,7 @@
 #include "adio/coll/op_pool.h"
 #include "adio/coll/share/share.h"
 #include "adio/coll/shm/stream.h"
+#include "adio/coll/sieve.h"
 #include "adio/coll/takeover.h"
 #include "adio/coll/twophase/aggregator.h"
 #include "adio/coll/twophase/twophase.h"
@@ -140,6 +141,8 @@ static void set_up(struct coll_op *op, const struct run *runs, size_t nruns)
     if (coll_list_take(&op->mine, runs, nruns, &is_tangled) != 0 ||
         !coll_op_has_parts(op))
         coll_fail_memory(op, "starting a collective");
+    else if (!is_tangled)
+        coll_sieve_start(op);
     op->local.is_tangled = is_tangled;
 }
 
@@ -306,6 +309,7 @@ int coll_finish(struct coll_op **op_p, uint64_t *bytes_out,
 
     assert(op->state == COLL_OVER);
     coll_alone_finish(op);
+    coll_sieve_finish(op);
     explain(op);
     *bytes_out = op->bytes;
     *error = op->error;

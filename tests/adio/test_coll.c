@@ -137,6 +137,91 @@ static void test_aggregators_read_tiny_holes_along(void)
     file_close(&file);
 }
 
+/* Cells of 8 bytes belong to two nodes at random, and the file ends within them. Their
+ * lists would be larger than the holes, so the nodes share the whole range instead. */
+static void test_nodes_read_the_span_of_dense_lists(void)
+{
+    const uint64_t size = MIB - 4099, each = (unsigned)test.size / 2;
+    struct adio_file file;
+    struct access access;
+    struct adio_error error;
+    uint64_t bytes, mine = 0;
+
+    test.what = "dense lists";
+    if (nodes_here() != 2 || test.size % 2 != 0)
+        return;
+    file_fill(test.seed, size);
+    file_open(&file);
+    file.hints.cb_buffer_size = 16 * MIB; /* the default */
+    access_init(&access, MIB);
+    for (uint64_t at = 0; at < MIB; at += 8)
+        if (rng_mix(at) % (2 * each) == (unsigned)test.rank) {
+            access_add(&access, at, 8, 0, 1, mine, 0);
+            mine += 8;
+        }
+    for (int is_off = 0; is_off < 2; is_off++) {
+        file.hints.ds_read = is_off ? ADIO_DISABLE : ADIO_AUTOMATIC;
+        memset(access.memory, UNTOUCHED, MIB);
+        CHECK(coll_run(&file, COLL_READ, access.runs, access.n, NULL, &bytes,
+                       &error) == 0);
+        CHECK(bytes == access_bytes_below(&access, size));
+        CHECK(access_holds(&access, test.seed, size));
+        CHECK(sum_of(file.explain.bytes_storage) == size);
+        CHECK((sum_of(file.explain.bytes_between_nodes) > size * 3 / 4) ==
+              !is_off);
+    }
+    access_fini(&access);
+    file_close(&file);
+}
+
+/* Thousands of tiny vectors, which run backwards in memory. Wide gaps make them too
+ * sparse to be read as a span. */
+static void add_tiny_vectors(struct access *access, struct rng *own)
+{
+    uint64_t at = rng_below(own, 100000), gap = rng_chance(own, 70) ? 8 : 90;
+
+    for (uint64_t i = 0; i < 4200; i++) {
+        uint64_t length = 1 + rng_below(own, 12), count = 1 + rng_below(own, 3);
+
+        access_add(access, at, length, count > 1 ? length + 2 : 0, count,
+                   i * 40 + 26, -13);
+        at += count * (length + 2) + rng_below(own, gap);
+    }
+}
+
+/* Some nodes read spans and others lists, while one rank's storage may fail. */
+static void test_spans_and_lists_mix(void)
+{
+    struct adio_file file;
+    struct access access;
+    struct adio_error error;
+    struct rng own;
+    uint64_t bytes, size = 120000 + rng_mix(test.seed) % 200000;
+
+    test.what = "spans beside lists";
+    rng_init(&own, test.seed + (unsigned)test.rank);
+    file_fill(test.seed, size);
+    file_open(&file);
+    file.hints.cb_buffer_size = 16 * MIB;
+    for (int round = 0; round < 3; round++) {
+        access_init(&access, 4200 * 40);
+        add_tiny_vectors(&access, &own);
+        if (round == 2 && test.rank == 0)
+            fault_set((struct fault){.test_countdown = 1, .code = -EIO});
+        if (agreed(coll_run(&file, COLL_READ, access.runs, access.n, NULL,
+                            &bytes, &error),
+                   &error) == 0) {
+            CHECK(bytes == access_bytes_below(&access, size));
+            CHECK(access_holds(&access, test.seed, size));
+        } else {
+            CHECK(round == 2 && error.code == -EIO);
+        }
+        fault_set((struct fault){0});
+        access_fini(&access);
+    }
+    file_close(&file);
+}
+
 /* One read of rows, of which one rank may want others than the rest. */
 static void read_rows(struct adio_file *file, uint64_t rows, bool is_other)
 {
@@ -723,6 +808,8 @@ int main(int argc, char **argv)
     test_alike_reads_leave_storage_once();
     test_alike_lists_leave_storage_once();
     test_aggregators_read_tiny_holes_along();
+    test_nodes_read_the_span_of_dense_lists();
+    test_spans_and_lists_mix();
     test_agreement_takes_lowest_rank();
     test_strategy_follows_access();
     test_repeated_access_is_read_ahead();

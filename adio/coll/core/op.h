@@ -71,8 +71,10 @@ struct coll_op {
     bool is_entered; /* the state has done its first step */
     uint64_t since;  /* when the state began, for the trace */
     struct adio_error error;
-    struct coll_list mine; /* this rank's runs: ascending, none empty */
-    uint64_t shape;        /* of these, wherever they begin */
+    struct coll_list mine;   /* this rank's runs: ascending, none empty */
+    uint64_t shape;          /* of these, wherever they begin */
+    struct coll_list sieved; /* the caller's runs, if `mine` is their span */
+    char *span;              /* the memory of that span, or NULL */
     struct coll_summary local;
     struct coll_summary all;
     struct coll_realm realm;
