@@ -51,6 +51,7 @@ static struct {
     pthread_mutex_t lock;
     char path[PATH_MAX];
     struct capstan_place place;
+    bool is_unused; /* no open has followed the choice yet */
 } chosen = {.lock = PTHREAD_MUTEX_INITIALIZER};
 
 /* For the steps of an open that need only the cluster. A search reads the mount table,
@@ -64,6 +65,18 @@ static int find_chosen(const char *path, struct capstan_place *place_out)
         *place_out = chosen.place;
     pthread_mutex_unlock(&chosen.lock);
     return is_chosen ? 0 : capstan_place_find(path, place_out);
+}
+
+/* For an open by name. Only the first one after the choice may rely on it. */
+static int find_once(const char *path, struct capstan_place *place_out)
+{
+    bool is_unused;
+
+    pthread_mutex_lock(&chosen.lock);
+    is_unused = chosen.is_unused;
+    chosen.is_unused = false;
+    pthread_mutex_unlock(&chosen.lock);
+    return (is_unused ? find_chosen : capstan_place_find)(path, place_out);
 }
 
 /* Where a path lies. @param find  for paths of the machine; NULL: it is one of
@@ -334,8 +347,8 @@ static int ad_open_mounted(struct adio_file *file, const char *path,
 {
     bool has_handle = create != NULL && create->handle != NULL;
 
-    return open_any(has_handle ? find_chosen : capstan_place_find, file, path,
-                    flags, create, error);
+    return open_any(has_handle ? find_chosen : find_once, file, path, flags,
+                    create, error);
 }
 
 static int ad_open_many(struct multifile_file *const *files, size_t count,
@@ -606,6 +619,7 @@ const struct adio_driver *ad_capstan_mounted(const char *path, bool is_name)
         pthread_mutex_lock(&chosen.lock);
         snprintf(chosen.path, sizeof(chosen.path), "%s", path);
         chosen.place = place;
+        chosen.is_unused = true;
         pthread_mutex_unlock(&chosen.lock);
     }
     return &driver;

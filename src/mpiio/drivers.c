@@ -8,6 +8,7 @@
  */
 #include "face.h"
 
+#include <fcntl.h>
 #include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -63,12 +64,14 @@ static bool takes_all(void)
     return prefix != NULL && strcmp(prefix, "*") == 0;
 }
 
-/* A mount has the name of a pipe; its bytes go through the kernel. */
+/* A mount has the name of a pipe; its bytes go through the kernel. The type alone
+ * costs the mount no request for attributes. */
 static bool is_pipe(const char *path)
 {
-    struct stat st;
+    struct statx st;
 
-    return stat(path, &st) == 0 && S_ISFIFO(st.st_mode);
+    return statx(AT_FDCWD, path, AT_STATX_DONT_SYNC, STATX_TYPE, &st) == 0 &&
+           S_ISFIFO(st.stx_mode);
 }
 
 static const struct adio_driver *driver_of(const char *path, bool is_name,
