@@ -68,7 +68,7 @@ static void walk_init(struct walk *walk, const struct io_part *part)
 static bool walk_next(struct walk *walk, struct split_piece *piece)
 {
     const struct io_part *part = walk->part;
-    struct run run;
+    struct run *run = &walk->pieces.run;
 
     for (;;) {
         if (walk->has_run && split_piece_next(&walk->pieces, piece)) {
@@ -76,12 +76,13 @@ static bool walk_next(struct walk *walk, struct split_piece *piece)
             return true;
         }
         if (walk->has_run)
-            walk->packed += run_bytes(&walk->pieces.run);
+            walk->packed += run_bytes(run);
+        walk->has_run = false;
         if (proto_run_decode(&walk->decoder, &walk->at,
-                             part->runs + part->runs_len, &run) != 0)
+                             part->runs + part->runs_len, run) != 0)
             return false;
         split_pieces_init(&walk->pieces, &part->request->map, part->column,
-                          &run);
+                          run);
         walk->has_run = true;
     }
 }

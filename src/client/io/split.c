@@ -234,7 +234,8 @@ void split_pieces_init(struct split_pieces *pieces, const struct split_map *map,
 {
     pieces->map = *map;
     pieces->column = column;
-    pieces->run = *run;
+    if (run != &pieces->run)
+        pieces->run = *run;
     pieces->block = 0;
     pieces->within = 0;
     pieces->later.blocks = 0;

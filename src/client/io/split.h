@@ -88,6 +88,7 @@ struct split_piece {
     uint64_t mem; /* as the run's */
 };
 
+/** @param run  may be pieces->run: the copy of a run that was just stored would stall. */
 void split_pieces_init(struct split_pieces *pieces, const struct split_map *map,
                        unsigned column, const struct run *run);
 
