@@ -260,6 +260,7 @@ static int succeed(void)
 
     if (now < head->died_ns + LOANS_NS)
         usleep((useconds_t)((head->died_ns + LOANS_NS - now) / NS_PER_US));
+    nodes_inherit(self.fs.nodes);
     if (self.fs.cache_sec > KEEP_SEC)
         head->holder = rng_id();
     return open_listener();

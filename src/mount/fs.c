@@ -109,13 +109,22 @@ void fs_directory_changed(fuse_req_t req)
     fs_changed(fs_of(req));
 }
 
+void fs_await_loans(uint64_t ns)
+{
+    uint64_t until_ns = mount_now() + ns;
+
+    for (uint64_t now; ns > 0 && (now = mount_now()) < until_ns;) {
+        worker_busy();
+        thread_sleep(until_ns - now);
+    }
+}
+
 void fs_rights_changed(fuse_req_t req, const struct capstan_stat *stat)
 {
     uint64_t wait_ns = nodes_see(fs_of(req)->nodes, stat);
 
     fs_directory_changed(req);
-    if (wait_ns > 0)
-        thread_sleep(wait_ns);
+    fs_await_loans(wait_ns);
 }
 
 struct capstan_session *fs_enter_change(fuse_req_t req)
@@ -193,7 +202,7 @@ void fs_entry_set(struct fuse_fs *fs, struct fuse_entry_param *entry_out,
 }
 
 /* Return the seconds for which the kernel may keep a name. */
-static double leased_time(struct fuse_fs *fs, uint64_t parent,
+static double leased_time(struct fuse_fs *fs, uint64_t parent, uint64_t node,
                           const struct capstan_stat *stat, uint64_t lease_ns)
 {
     double left_sec = (double)lease_ns / (double)NS_PER_SEC - LEASE_MARGIN_SEC;
@@ -204,7 +213,7 @@ static double leased_time(struct fuse_fs *fs, uint64_t parent,
         open_sec = KEEP_SEC < left_sec ? KEEP_SEC : left_sec;
     if (open_sec <= 0)
         return 0;
-    if (nodes_lend(fs->nodes, parent, open_sec))
+    if (nodes_lend(fs->nodes, parent, node, open_sec))
         return open_sec;
     return fs->is_shared ? 0 : sec;
 }
@@ -224,6 +233,8 @@ void fs_reply_leased(fuse_req_t req, int rc, const struct node_name *name,
         fs_reply(req, rc);
         return;
     }
+    if (stat->type == CAPSTAN_DIRECTORY)
+        fs_await_loans(nodes_give(fs->nodes, node, fuse_req_ctx(req)->uid));
     lent = *stat;
     lent_sec = node == stat->ino ? refresh_lend(req, &lent) : 0;
     fs_entry_set(fs, &entry, lent_sec > 0 ? &lent : stat);
@@ -232,7 +243,8 @@ void fs_reply_leased(fuse_req_t req, int rc, const struct node_name *name,
     /* The alias of a symbolic link serves one call. */
     if (stat->type == CAPSTAN_DIRECTORY ||
         (stat->type == CAPSTAN_SYMLINK && node == stat->ino))
-        entry.entry_timeout = leased_time(fs, name->parent, stat, lease_ns);
+        entry.entry_timeout =
+            leased_time(fs, name->parent, node, stat, lease_ns);
     if (fuse_reply_entry(req, &entry) != 0)
         nodes_put(fs->nodes, node, 1);
 }

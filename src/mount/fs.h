@@ -128,6 +128,9 @@ static inline void fs_changed(struct fuse_fs *fs)
 /** A directory, or who may search it, was changed: before the answer. */
 void fs_directory_changed(fuse_req_t req);
 
+/** Wait before an answer, until the kernel has given kept names up (nodes.h). */
+void fs_await_loans(uint64_t ns);
+
 /** A directory's mode or ACL was changed: before the answer. Waits until the
  *  kernel keeps no name in it that somebody may not look up. */
 void fs_rights_changed(fuse_req_t req, const struct capstan_stat *stat);

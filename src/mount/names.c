@@ -353,8 +353,9 @@ static void op_rename(fuse_req_t req, fuse_ino_t from_node, const char *from,
                                from_dir, from, to_dir, to, ours);
     rc = leave_removal(req, rc);
     if (rc == 0)
-        nodes_rename(fs_of(req)->nodes, &(struct node_name){from_node, from},
-                     &(struct node_name){to_node, to}, flags & RENAME_EXCHANGE);
+        fs_await_loans(nodes_rename(
+            fs_of(req)->nodes, &(struct node_name){from_node, from},
+            &(struct node_name){to_node, to}, flags & RENAME_EXCHANGE));
     fs_directory_changed(req);
     fs_reply(req, fs_make_result(req, to_dir, rc));
 }

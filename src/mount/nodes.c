@@ -34,6 +34,9 @@
 #define KNOWN_NS NS_PER_SEC
 #define STALE_TIMES 2u /* open(2) trusts a kept name once more */
 #define SEARCH 0111u
+constexpr uint32_t EVERYBODY = UINT32_MAX; /* no user has this id */
+constexpr unsigned DEPTH_MAX =
+    PATH_MAX; /* moves by others can close a circle */
 
 struct node {
     uint64_t id;
@@ -51,6 +54,8 @@ struct node {
     struct capstan_stat stat; /* a directory's, as last seen */
     uint64_t known_ns;        /* until then, that counts */
     uint64_t lent_ns;         /* until then, the kernel may keep names in it */
+    uint32_t user; /* who has been given it, or EVERYBODY; 0: nobody yet */
+    uint64_t private_ns; /* as lent_ns, for names that were lent to that user */
     struct alias_record *saved; /* or NULL */
     UT_hash_handle by_id, by_name;
 };
@@ -79,6 +84,7 @@ struct nodes {
     struct records aliases;
     uint64_t nuses;
     uint32_t uid;
+    bool is_inherited;
     pid_t follower;
     uint64_t followed;
     struct caller callers[THREAD_SETS][THREAD_WAYS];
@@ -204,6 +210,7 @@ struct nodes *nodes_create(uint32_t uid)
     }
     pthread_mutex_init(&nodes->lock, NULL);
     nodes->by_id->references = UINT64_MAX / 2;
+    nodes->by_id->user = EVERYBODY;
     nodes->last_alias = CAPSTAN_ROOT;
     nodes->uid = uid;
     return nodes;
@@ -287,22 +294,46 @@ static bool may_have_alias(const struct capstan_stat *stat)
     return stat->type != CAPSTAN_FIFO && stat->type != CAPSTAN_SOCKET;
 }
 
-/* Groups do not count: they differ between the processes of one user. */
-static bool is_open(const struct nodes *nodes, const struct capstan_stat *stat)
+/* True if all users who can come to a directory may search it. Groups do not count:
+ * they differ between the processes of one user. */
+static bool is_open(const struct nodes *nodes, const struct node *node)
 {
-    return nodes->uid != 0 && stat->uid == nodes->uid
+    const struct capstan_stat *stat = &node->stat;
+    uint32_t uid = nodes->uid != 0 ? nodes->uid : node->user;
+
+    return uid != 0 && stat->uid == uid
                ? (stat->mode & S_IXUSR) != 0
                : (stat->mode & (SEARCH | CAPSTAN_MODE_RESTRICTED)) == SEARCH;
 }
 
-/* @return until when the kernel may keep names in it. */
-static uint64_t see(struct node *node, const struct capstan_stat *stat)
+static uint64_t left_of(uint64_t until_ns)
+{
+    return until_ns - least(until_ns, mount_now());
+}
+
+/* Give a node to everybody, and those above it, which ".." reaches without a request.
+ * @return until when the kernel may keep their private names. */
+static uint64_t share(struct nodes *nodes, struct node *node)
+{
+    uint64_t until_ns = 0;
+
+    for (unsigned i = 0; node != NULL && i < DEPTH_MAX; i++) {
+        node->user = EVERYBODY;
+        until_ns = greatest(until_ns, node->private_ns);
+        node = find(nodes, node->key.parent);
+    }
+    return until_ns;
+}
+
+/* @return until when the kernel may keep names in it, though it is not open. */
+static uint64_t see(const struct nodes *nodes, struct node *node,
+                    const struct capstan_stat *stat)
 {
     if (node == NULL)
         return 0;
     node->stat = *stat;
     node->known_ns = mount_now() + KNOWN_NS;
-    return node->lent_ns;
+    return is_open(nodes, node) ? 0 : node->lent_ns;
 }
 
 static int get_locked(struct nodes *nodes, struct caller *caller,
@@ -324,7 +355,7 @@ static int get_locked(struct nodes *nodes, struct caller *caller,
         return -ENOMEM;
     node->references++;
     set_text(node, name);
-    see(node, stat);
+    see(nodes, node, stat);
     save(nodes, node);
     caller->lookups.last = node->id;
     return 0;
@@ -381,6 +412,7 @@ uint64_t nodes_enter(struct nodes *nodes, uint64_t id)
 
     if (node != NULL)
         node->is_entered = true;
+    share(nodes, node); /* a setuid program inherits a working directory */
     pthread_mutex_unlock(&nodes->lock);
     return parent;
 }
@@ -465,13 +497,20 @@ void nodes_miss(struct nodes *nodes, const struct node_name *name)
     pthread_mutex_unlock(&nodes->lock);
 }
 
-static void move(struct nodes *nodes, struct node *node,
-                 const struct node_name *name)
+/* A kept name stays kept in its new directory. @return as share(). */
+static uint64_t move(struct nodes *nodes, struct node *node,
+                     const struct node_name *name)
 {
+    const struct node *from, *to = find(nodes, name->parent);
+
     if (node == NULL)
-        return;
+        return 0;
+    from = find(nodes, node->key.parent);
     set_name(nodes, node, key_of(name));
     set_text(node, name);
+    if (from == to || (to != NULL && to->user == node->user))
+        return 0;
+    return greatest(share(nodes, node), from != NULL ? from->private_ns : 0);
 }
 
 static void bury(struct node *node)
@@ -483,21 +522,23 @@ static void bury(struct node *node)
     node->stat.nlink = 0;
 }
 
-void nodes_rename(struct nodes *nodes, const struct node_name *from,
-                  const struct node_name *to, bool is_exchange)
+uint64_t nodes_rename(struct nodes *nodes, const struct node_name *from,
+                      const struct node_name *to, bool is_exchange)
 {
     struct node *moved, *victim = NULL;
+    uint64_t until_ns;
 
     pthread_mutex_lock(&nodes->lock);
     moved = take_named(nodes, key_of(from));
     if (moved != NULL || is_exchange)
         victim = take_named(nodes, key_of(to));
-    move(nodes, moved, to);
+    until_ns = move(nodes, moved, to);
     if (is_exchange)
-        move(nodes, victim, from);
+        until_ns = greatest(until_ns, move(nodes, victim, from));
     else
         bury(victim);
     pthread_mutex_unlock(&nodes->lock);
+    return left_of(until_ns);
 }
 
 void nodes_remove(struct nodes *nodes, const struct node_name *name)
@@ -546,28 +587,69 @@ bool nodes_knows(struct nodes *nodes, uint64_t id)
 
 uint64_t nodes_see(struct nodes *nodes, const struct capstan_stat *stat)
 {
-    uint64_t until_ns = see(lock_node(nodes, stat->ino), stat);
+    uint64_t until_ns = see(nodes, lock_node(nodes, stat->ino), stat);
     const struct alias_record *alias = NULL;
 
     while (nodes->aliases.pool.count > 0 &&
            (alias = records_next(&nodes->aliases.place, alias)) != NULL)
         if (alias->ino == stat->ino)
-            until_ns = greatest(until_ns, see(find(nodes, alias->id), stat));
+            until_ns =
+                greatest(until_ns, see(nodes, find(nodes, alias->id), stat));
     pthread_mutex_unlock(&nodes->lock);
-    return is_open(nodes, stat) ? 0 : until_ns - least(until_ns, mount_now());
+    return left_of(until_ns);
+}
+
+/* Root may show a directory to all, by a bind mount. */
+uint64_t nodes_give(struct nodes *nodes, uint64_t id, uint32_t uid)
+{
+    struct node *node = lock_node(nodes, id);
+    const struct node *parent;
+    uint64_t until_ns = 0;
+
+    if (node != NULL && node->user == 0 && uid != 0 && !nodes->is_inherited &&
+        (parent = find(nodes, node->key.parent)) != NULL &&
+        (parent->user == uid || parent->user == EVERYBODY))
+        node->user = uid;
+    if (node != NULL && (node->user != uid || uid == 0))
+        until_ns = share(nodes, node);
+    pthread_mutex_unlock(&nodes->lock);
+    return left_of(until_ns);
+}
+
+void nodes_inherit(struct nodes *nodes)
+{
+    nodes->is_inherited = true;
+}
+
+/* A name that all may pass would end its directory's privacy, so it is not kept while
+ * that directory has lent names. */
+static bool lend(struct nodes *nodes, struct node *node, struct node *child,
+                 uint64_t until_ns)
+{
+    if (!is_open(nodes, node))
+        return false;
+    if (nodes->uid != 0)
+        return true;
+    if (node->user != EVERYBODY)
+        node->private_ns = greatest(node->private_ns, until_ns);
+    else if (child != NULL && left_of(child->private_ns) > 0)
+        return false;
+    else if (child != NULL)
+        child->user = EVERYBODY;
+    return true;
 }
 
 /* The kernel counts from when its caller runs, which gets another KEEP_SEC. */
-bool nodes_lend(struct nodes *nodes, uint64_t id, double sec)
+bool nodes_lend(struct nodes *nodes, uint64_t id, uint64_t child, double sec)
 {
     struct node *node = lock_node(nodes, id);
     uint64_t now = mount_now();
-    bool is_lent =
-        node != NULL && now < node->known_ns && is_open(nodes, &node->stat);
+    uint64_t until_ns = now + (uint64_t)((sec + KEEP_SEC) * NS_PER_SEC);
+    bool is_lent = node != NULL && now < node->known_ns &&
+                   lend(nodes, node, find(nodes, child), until_ns);
 
     if (is_lent)
-        node->lent_ns = greatest(
-            node->lent_ns, now + (uint64_t)((sec + KEEP_SEC) * NS_PER_SEC));
+        node->lent_ns = greatest(node->lent_ns, until_ns);
     pthread_mutex_unlock(&nodes->lock);
     return is_lent;
 }

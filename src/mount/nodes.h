@@ -21,6 +21,11 @@
  * those. The mount has a lease on such a name, so nobody renames it meanwhile. A request
  * for one that was removed gets ESTALE, and the kernel walks the path anew.
  *
+ * A directory is *private* while only one ordinary user has been given its node, and no kept
+ * name or ".." leads anybody else to it. If that user owns it, its subdirectories are kept too.
+ * So a path through several closed directories costs one request. A second user gets the node
+ * only when those loans are over.
+ *
  * Units    seconds.
  * Threads  any.
  * Failure  only nodes_get() can fail. A directory that is not known is not open.
@@ -104,9 +109,10 @@ bool nodes_take_timeout(struct nodes *nodes, pid_t thread,
 /** Note that a lookup has found no such name. */
 void nodes_miss(struct nodes *nodes, const struct node_name *name);
 
-/** Follow a rename through this mount, by which the kernel moves its entries. */
-void nodes_rename(struct nodes *nodes, const struct node_name *from,
-                  const struct node_name *to, bool is_exchange);
+/** Follow a rename through this mount, by which the kernel moves its entries.
+ *  @return the nanoseconds for which its answer must wait, as nodes_give(). */
+uint64_t nodes_rename(struct nodes *nodes, const struct node_name *from,
+                      const struct node_name *to, bool is_exchange);
 
 /** Follow an rmdir through this mount. The kernel takes that node for dead. */
 void nodes_remove(struct nodes *nodes, const struct node_name *name);
@@ -131,7 +137,14 @@ bool nodes_knows(struct nodes *nodes, uint64_t node);
  *  keep names in it, though it is not open. */
 uint64_t nodes_see(struct nodes *nodes, const struct capstan_stat *stat);
 
-/** True if a directory is open. The kernel may then keep a name in it for `sec`. */
-bool nodes_lend(struct nodes *nodes, uint64_t node, double sec);
+/** Note that a user has a node, or is about to get it.
+ *  @return the nanoseconds for which the kernel may keep names that were another's alone. */
+uint64_t nodes_give(struct nodes *nodes, uint64_t node, uint32_t uid);
+
+/** Make no directory private, since an earlier daemon has given nodes out. */
+void nodes_inherit(struct nodes *nodes);
+
+/** True if the kernel may keep the name of `child` in a directory for `sec`. */
+bool nodes_lend(struct nodes *nodes, uint64_t node, uint64_t child, double sec);
 
 #endif

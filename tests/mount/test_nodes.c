@@ -145,16 +145,17 @@ static void test_names_are_kept_only_in_known_and_open_directories(void)
 
     nodes = nodes_create(0);
     CU_ASSERT_FALSE(nodes_knows(nodes, JOB) ||
-                    nodes_lend(nodes, JOB, KEEP_SEC));
+                    nodes_lend(nodes, JOB, 0, KEEP_SEC));
     for (size_t i = 0; i < sizeof(closed) / sizeof(closed[0]); i++) {
         see_mode(closed[i], 0);
-        CU_ASSERT(nodes_knows(nodes, JOB) && !nodes_lend(nodes, JOB, KEEP_SEC));
+        CU_ASSERT(nodes_knows(nodes, JOB) &&
+                  !nodes_lend(nodes, JOB, 0, KEEP_SEC));
     }
     see_mode(0711, 0);
-    CU_ASSERT_TRUE(nodes_lend(nodes, JOB, KEEP_SEC));
+    CU_ASSERT_TRUE(nodes_lend(nodes, JOB, 0, KEEP_SEC));
     find(nodes, JOB)->known_ns -= KNOWN_NS;
     CU_ASSERT_FALSE(nodes_knows(nodes, JOB) ||
-                    nodes_lend(nodes, JOB, KEEP_SEC));
+                    nodes_lend(nodes, JOB, 0, KEEP_SEC));
     end();
 }
 
@@ -162,11 +163,11 @@ static void test_a_sole_user_may_keep_names_in_own_directories(void)
 {
     nodes = nodes_create(7);
     see_mode(0700, 7);
-    CU_ASSERT_TRUE(nodes_lend(nodes, JOB, KEEP_SEC));
+    CU_ASSERT_TRUE(nodes_lend(nodes, JOB, 0, KEEP_SEC));
     see_mode(0611, 7);
-    CU_ASSERT_FALSE(nodes_lend(nodes, JOB, KEEP_SEC));
+    CU_ASSERT_FALSE(nodes_lend(nodes, JOB, 0, KEEP_SEC));
     see_mode(0770, 8);
-    CU_ASSERT_FALSE(nodes_lend(nodes, JOB, KEEP_SEC));
+    CU_ASSERT_FALSE(nodes_lend(nodes, JOB, 0, KEEP_SEC));
     end();
 }
 
@@ -176,9 +177,78 @@ static void test_closing_a_directory_waits_for_the_names_that_it_has_lent(void)
     see_mode(0755, 0);
     CU_ASSERT_EQUAL(see_mode(0700, 0), 0);
     see_mode(0755, 0);
-    CU_ASSERT_TRUE(nodes_lend(nodes, JOB, 1000));
+    CU_ASSERT_TRUE(nodes_lend(nodes, JOB, 0, 1000));
     CU_ASSERT_EQUAL(see_mode(0711, 0), 0);
     CU_ASSERT(see_mode(0700, 0) > 900 * NS_PER_SEC);
+    end();
+}
+
+/* A user finds a directory of user 7's, with mode 0700, as fs_reply_leased() goes on.
+ * @return 'k': its name is kept; 'w': the answer waits; '-': neither. */
+static char find_closed(uint32_t uid, uint64_t parent, const char *name,
+                        uint64_t ino)
+{
+    const struct capstan_stat stat = {
+        .ino = ino, .type = CAPSTAN_DIRECTORY, .mode = 0700, .uid = 7};
+    uint64_t node;
+
+    nodes_end_lookups(nodes, THREAD);
+    CU_ASSERT_EQUAL(nodes_get(nodes, THREAD, NAME(parent, name), &stat, &node),
+                    0);
+    if (nodes_give(nodes, node, uid) > 0)
+        return 'w';
+    return nodes_lend(nodes, parent, node, 1000) ? 'k' : '-';
+}
+
+/* Walk /todo/done/job, below an open root. @return the three answers. */
+static const char *walk_closed(uint32_t uid)
+{
+    static char answers[4];
+
+    nodes_see(nodes, &(struct capstan_stat){.ino = CAPSTAN_ROOT, .mode = 0755});
+    answers[0] = find_closed(uid, CAPSTAN_ROOT, "todo", TODO);
+    answers[1] = find_closed(uid, TODO, "done", DONE);
+    answers[2] = find_closed(uid, DONE, "job", JOB);
+    return answers;
+}
+
+static void test_a_path_through_closed_directories_costs_one_request(void)
+{
+    nodes = nodes_create(0);
+    CU_ASSERT_STRING_EQUAL(walk_closed(7), "k-k");
+    CU_ASSERT_STRING_EQUAL(walk_closed(7), "k-k");
+    CU_ASSERT_STRING_EQUAL(walk_closed(0), "kww");
+    find(nodes, DONE)->private_ns = 0;
+    CU_ASSERT_STRING_EQUAL(walk_closed(7), "k--");
+    end();
+}
+
+static void test_root_a_successor_and_a_chdir_leave_no_directory_private(void)
+{
+    for (int i = 0; i < 3; i++) {
+        nodes = nodes_create(0);
+        if (i == 1)
+            nodes_inherit(nodes);
+        if (i == 2) {
+            walk_closed(7);
+            nodes_enter(nodes, JOB);
+            find(nodes, DONE)->private_ns = 0;
+        }
+        CU_ASSERT_STRING_EQUAL(walk_closed(i == 0 ? 0 : 7), "k--");
+        end();
+    }
+}
+
+static void test_a_rename_out_of_or_into_a_private_directory_waits(void)
+{
+    nodes = nodes_create(0);
+    walk_closed(7);
+    CU_ASSERT_EQUAL(
+        nodes_rename(nodes, NAME(DONE, "job"), NAME(DONE, "b"), false), 0);
+    CU_ASSERT(nodes_rename(nodes, NAME(DONE, "b"), NAME(TODO, "b"), false) > 0);
+    CU_ASSERT_EQUAL(find(nodes, DONE)->user, 7);
+    CU_ASSERT(nodes_rename(nodes, NAME(TODO, "b"), NAME(DONE, "b"), false) > 0);
+    CU_ASSERT_EQUAL(find(nodes, DONE)->user, EVERYBODY);
     end();
 }
 
@@ -226,6 +296,9 @@ int main(void)
         UNIT_TEST(test_a_sole_user_may_keep_names_in_own_directories),
         UNIT_TEST(
             test_closing_a_directory_waits_for_the_names_that_it_has_lent),
+        UNIT_TEST(test_a_path_through_closed_directories_costs_one_request),
+        UNIT_TEST(test_root_a_successor_and_a_chdir_leave_no_directory_private),
+        UNIT_TEST(test_a_rename_out_of_or_into_a_private_directory_waits),
         UNIT_TEST(test_a_removed_directory_is_stale_and_then_empty),
         UNIT_TEST(test_a_directory_that_we_removed_is_shown_as_it_was),
     };
