@@ -100,6 +100,7 @@ struct capstan_grants {
     uint64_t counted_ns;
     unsigned
         full_pages; /* listings that may yet bring attributes: prefetch.c */
+    unsigned early_lists;      /* that may yet go with a state: prefetch.c */
     _Atomic uint64_t made_dir; /* the last one that this mount has made */
     void (*ended)(void *ctx, uint64_t first, uint64_t count); /* or NULL */
     void *ended_ctx;

@@ -429,8 +429,10 @@ static void store(struct capstan_grants *grants, struct cli_call *call,
         }
         return;
     }
-    call->granted.is_new = (wrapped->flags & GRANT_HAS_FOUND) &&
-                           cache_find(grants, node, read) == NULL;
+    call->granted.is_new =
+        ((wrapped->flags & GRANT_HAS_FOUND) ||
+         (rc == 0 && is_lookup(read->opcode) && found == 0)) &&
+        cache_find(grants, node, read) == NULL;
     if (found != 0) /* the attributes are stored with their inode */
         reply = (struct proto_bytes){0};
     answer = cache_store(grants, node, read, rc, &reply);

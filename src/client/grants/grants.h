@@ -32,6 +32,12 @@ void cli_grants_prefetch(struct capstan_session *session,
 bool cli_grants_list_fully(struct capstan_session *session, uint16_t target,
                            uint64_t dir);
 
+/** Prepare a listing to go with the request for a directory's state, if a program is likely
+ *  to list it next. Only the cache wants its answer. @return false: there is none. */
+bool cli_grants_list_early(struct capstan_session *session,
+                           const struct cli_call *state,
+                           struct cli_call *call_out);
+
 /** Note a directory that this mount has made, and is likely to fill. */
 void cli_grants_made_dir(struct capstan_session *session, uint64_t dir);
 

@@ -9,8 +9,14 @@
  * as all pages will. So at worst a program waits twice as long. Lookups in the order of
  * creation are likely to reach all files, so they get the pages at once.
  *
+ * A page has no attributes for names that a split has moved away from their inodes. Their
+ * lookups, and the requests to their homes, follow the page in bundles.
+ *
  * A small directory has too few names at each target for that. So while programs look up
  * the files that they have listed, as `ls -l` and `rm -r` do, listings bring attributes.
+ *
+ * A walk of a tree asks for each directory's state, and then lists it. So while listings
+ * follow states, the first page travels with the state.
  *
  * A program that is killed or stopped delays the changes of others until its leases end.
  * So a session's own cache is used only from BURST_LOOKUPS lookups in a second on.
@@ -19,6 +25,8 @@
 #include "client/grants/cache.h"
 
 #include "base/hash.h"
+#include "base/mem.h"
+#include "base/number.h"
 
 #define MISSES_FOR_NAMES 2u
 #define FOUND_MIN 3u
@@ -28,6 +36,16 @@
 #define SMALL_ENTRIES_MAX 128u /* at one target */
 #define FULL_PAGES (3 * FANOUT_MAX) /* after the last lookup of a listed file */
 #define LISTED_ALL UINT64_MAX
+constexpr unsigned EARLY_LISTS =
+    4; /* after the last listing that followed a state */
+constexpr unsigned MOVED_CALLS = 64;          /* under way at a time */
+constexpr uint64_t MOVED_NS = 50 * NS_PER_MS; /* a silent home delays no more */
+
+struct page {
+    struct proto_req_readdir next;
+    uint8_t *entries; /* a copy, or NULL */
+    size_t len;
+};
 
 static void fetch_names(struct capstan_session *session,
                         const struct cli_call *lookup, uint64_t deadline_ns)
@@ -39,9 +57,10 @@ static void fetch_names(struct capstan_session *session,
     cli_call(session, &call, deadline_ns);
 }
 
-static int take_place(void *ctx, const union proto_rep *rep)
+static int take_page(void *ctx, const union proto_rep *rep)
 {
-    struct proto_req_readdir *next = ctx;
+    struct page *page = ctx;
+    struct proto_req_readdir *next = &page->next;
     const uint8_t *at = rep->readdir.entries.data,
                   *end = at + rep->readdir.entries.len;
     struct proto_entry entry;
@@ -49,7 +68,54 @@ static int take_place(void *ctx, const union proto_rep *rep)
     while (!rep->readdir.is_end && proto_entry_decode(&at, end, &entry) == 0)
         next->after = hash_place(hash_name(
             next->dir, (const char *)entry.text.data, entry.text.len));
+    page->len = rep->readdir.entries.len;
+    if (page->len > 0 && (page->entries = mem_grow(NULL, 1, page->len)) != NULL)
+        memcpy(page->entries, rep->readdir.entries.data, page->len);
     return 0;
+}
+
+/* Fill in the two calls that a lookup of a moved name makes. */
+static void ask_moved(struct capstan_session *session, uint16_t target,
+                      uint64_t dir, const struct proto_entry *entry,
+                      struct cli_call *calls)
+{
+    calls[0] =
+        (struct cli_call){.target = target,
+                          .opcode = PROTO_OP_lookup,
+                          .req.lookup = {.parent = dir, .text = entry->text},
+                          .is_pinned = true};
+    calls[1] = (struct cli_call){.target = cli_home(session, entry->inode.ino),
+                                 .opcode = PROTO_OP_getattr,
+                                 .req.getattr.ino = entry->inode.ino};
+}
+
+static void fetch_moved(struct capstan_session *session, uint16_t target,
+                        const struct page *page, uint64_t deadline_ns)
+{
+    const uint8_t *at = page->entries, *end = at + page->len;
+    struct cli_call *calls = mem_grow(NULL, MOVED_CALLS, sizeof(*calls));
+    struct proto_entry entry;
+    unsigned count = MOVED_CALLS;
+
+    deadline_ns = least(deadline_ns, clock_now(session->clock) + MOVED_NS);
+    while (calls != NULL && count == MOVED_CALLS &&
+           clock_now(session->clock) < deadline_ns) {
+        count = 0;
+        while (count < MOVED_CALLS && proto_entry_decode(&at, end, &entry) == 0)
+            if (entry.inode.type == INODE_FILE &&
+                cli_home(session, entry.inode.ino) != target &&
+                cli_has_home(session, entry.inode.ino)) {
+                ask_moved(session, target, page->next.dir, &entry,
+                          calls + count);
+                count += 2;
+            }
+        rpc_set_burst(session->rpc, true);
+        for (unsigned i = 0; i < count; i++)
+            cli_call_start(session, &calls[i], deadline_ns);
+        rpc_set_burst(session->rpc, false);
+        cli_calls_wait(session, calls, count, deadline_ns, NULL);
+    }
+    free(calls);
 }
 
 static void set_listed(struct capstan_grants *grants, uint16_t target,
@@ -71,7 +137,7 @@ static void fetch_attributes(struct capstan_session *session, uint16_t target,
     struct cli_call call = {.target = target,
                             .opcode = cli_dir_state_opcode(page.dir),
                             .req.dir_state.dir = page.dir};
-    struct proto_req_readdir next = {page.dir, LISTED_ALL};
+    struct page got = {.next = {page.dir, LISTED_ALL}};
     uint64_t entries = UINT64_MAX;
 
     if (cli_call(session, &call, deadline_ns) == 0)
@@ -82,13 +148,14 @@ static void fetch_attributes(struct capstan_session *session, uint16_t target,
                              .opcode = PROTO_OP_readdir,
                              .req.readdir = page,
                              .is_pinned = true,
-                             .take = take_place,
-                             .take_ctx = &next};
+                             .take = take_page,
+                             .take_ctx = &got};
     if (!is_in_order && entries > (uint64_t)nfound * ENTRIES_PER_LOOKUP)
-        next = page;
-    else
-        cli_call(session, &call, deadline_ns);
-    set_listed(session->grants, target, &next);
+        got.next = page;
+    else if (cli_call(session, &call, deadline_ns) == 0 && got.entries != NULL)
+        fetch_moved(session, target, &got, deadline_ns);
+    free(got.entries);
+    set_listed(session->grants, target, &got.next);
 }
 
 static const struct grant_answer *
@@ -115,6 +182,8 @@ bool cli_grants_list_fully(struct capstan_session *session, uint16_t target,
     pthread_mutex_lock(&grants->lock);
     node = cache_node(grants, target, grant_names_of(dir), false);
     state = cached(grants, node, cli_dir_state_opcode(dir));
+    if (state != NULL)
+        grants->early_lists = EARLY_LISTS;
     is_full = grants->full_pages > 0 && state != NULL && node->listed == 0 &&
               cached(grants, node, PROTO_OP_readdir_names) == NULL &&
               proto_rep_decode(state->opcode, cache_reply(state), state->len,
@@ -127,6 +196,34 @@ bool cli_grants_list_fully(struct capstan_session *session, uint16_t target,
     }
     pthread_mutex_unlock(&grants->lock);
     return is_full;
+}
+
+bool cli_grants_list_early(struct capstan_session *session,
+                           const struct cli_call *state,
+                           struct cli_call *call_out)
+{
+    struct capstan_grants *grants = session->grants;
+    uint64_t dir = state->req.dir_state.dir;
+    struct grant_node *node;
+    bool is_early;
+
+    if (session->answer == NULL)
+        return false;
+    pthread_mutex_lock(&grants->lock);
+    node = cache_node(grants, state->target, grant_names_of(dir), false);
+    is_early = grants->early_lists > 0 && node == NULL;
+    if (is_early) {
+        *call_out = (struct cli_call){.target = state->target,
+                                      .opcode = grants->full_pages > 0
+                                                    ? PROTO_OP_readdir
+                                                    : PROTO_OP_readdir_names,
+                                      .req.readdir.dir = dir,
+                                      .is_pinned = true};
+        grants->early_lists--;
+        grants->full_pages -= grants->full_pages > 0;
+    }
+    pthread_mutex_unlock(&grants->lock);
+    return is_early;
 }
 
 static void count_lookup(struct capstan_session *session,

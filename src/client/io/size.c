@@ -15,6 +15,7 @@
 
 #include "base/mem.h"
 #include "base/rng.h"
+#include "client/grants/grants.h"
 #include "client/io/open_file.h"
 #include "client/paths/leased_files.h"
 
@@ -159,13 +160,37 @@ static bool ask_dir(struct capstan_session *session, struct cli_size *size)
     return false;
 }
 
+/* Ask a splitting directory's first part, with a listing in the same bundle if that pays. */
+static bool ask_first_part(struct capstan_session *session,
+                           struct cli_size *size)
+{
+    struct cli_call *calls;
+
+    if (!make_calls(size, 2))
+        return end(size, -ENOMEM, NULL);
+    calls = size->calls;
+    dir_targets_next(session, size->unasked, &calls[0]);
+    if (cred_may(&session->cred, &size->inode, CRED_READ) != 0 ||
+        !cli_grants_list_early(session, &calls[0], &calls[1])) {
+        size->ncalls = 1;
+        cli_call_start(session, &calls[0], size->deadline_ns);
+        return false;
+    }
+    rpc_set_burst(session->rpc, true);
+    cli_call_start(session, &calls[0], size->deadline_ns);
+    cli_call_start(session, &calls[1], size->deadline_ns);
+    rpc_set_burst(session->rpc, false);
+    return false;
+}
+
 static bool see_dir(struct capstan_session *session, struct cli_size *size)
 {
     size->unasked = mem_grow(NULL, 1, sizeof(*size->unasked));
     if (size->unasked == NULL)
         return end(size, -ENOMEM, NULL);
     dir_targets_init(session, size->inode.ino, size->unasked);
-    return ask_dir(session, size);
+    return (ino_is_splitting(size->inode.ino) ? ask_first_part
+                                              : ask_dir)(session, size);
 }
 
 static void see_state(struct cli_size *size,
@@ -243,6 +268,8 @@ bool cli_size_step(struct capstan_session *session, struct cli_size *size)
             return false;
     for (i = 0; i < size->ncalls; i++) {
         call = &size->calls[i];
+        if (call->is_pinned) /* a listing, for the cache */
+            continue;
         if (call->rc == -ERR_ABSENT)
             return see_absent(session, size, call);
         if (call->rc != 0)
