@@ -49,6 +49,8 @@ void srv_limits_derive(struct srv_limits *limits, uint64_t memory,
     set(&limits->buffers, 64 * steps);
     set(&limits->queue_depth, 128 * steps);
     set(&limits->listings_max, 16 * steps);
+    set(&limits->whole_names,
+        limits->part_names != 0 ? limits->part_names : 4096);
     set(&limits->part_names, 128);
     set(&limits->locks_max, 4096 * steps);
     set(&limits->sessions_max, within(memory / 4 / session, 1024, 1000000));

@@ -23,7 +23,8 @@ struct srv_limits {
     size_t buffer_size;    /* of each, a multiple of 4096; 0: by the device */
     unsigned queue_depth;  /* operations at the device */
     unsigned listings_max; /* directory pages being made */
-    unsigned part_names;  /* at which a directory's part splits at the latest */
+    unsigned whole_names; /* at which a directory first splits, at the latest */
+    unsigned part_names;  /* likewise for the parts that a split has made */
     unsigned locks_max;   /* byte ranges, held or waited for */
     unsigned removed_max; /* files without a name, of each kind that is kept */
     unsigned grants_max;  /* of mounts: mounts/grants.h */

@@ -3,8 +3,6 @@
 # What all test scripts share. To be sourced by sh.
 #
 #   fail TEXT...          end as failed. It calls show_logs, if the script defines that
-#   run_model COMMAND...  run it. Its status 3 says that it has gone on after a fault of
-#                         known_faults.txt, and found no other: that sets $met_known_fault
 #   skip REASON...        end as skipped
 #   need PROGRAM...       skip unless all are on PATH
 #   need_isolation        skip unless the test has namespaces of its own (driver.sh), in which
@@ -17,11 +15,6 @@ fail() {
     echo "FAIL: $*" >&2
     ! command -v show_logs >/dev/null || show_logs >&2 || :
     exit 1
-}
-
-# shellcheck disable=SC2034
-run_model() {
-    "$@" || { [ $? = 3 ] && met_known_fault=1; }
 }
 
 skip() {

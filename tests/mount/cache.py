@@ -256,17 +256,73 @@ def kept_names_open_no_directory() -> None:
     os.close(top)
 
 
+def private_names_open_no_directory() -> None:
+    """The kernel keeps `open` for its owner. Another user's cwd is moved below it."""
+    if os.geteuid() != 0:
+        print("left out: other users, who need root")
+        return
+    owner, other = 65533, 65534
+    os.makedirs(one("home/guest"))
+    for name in "home", "home/guest":
+        os.chown(one(name), owner, owner)
+    home = os.open(one("home"), os.O_PATH)
+
+    def passes(user: int, path: str, start: int) -> int:
+        """Returns a descriptor, which needs no right to its own directory; or -1."""
+        os.seteuid(user)
+        try:
+            return os.open(path, os.O_PATH, dir_fd=start)
+        except PermissionError:
+            return -1
+        finally:
+            os.seteuid(0)
+
+    guest = passes(other, "guest", home)
+    os.seteuid(owner)
+    for name in "a", "a/b", "a/b/c", "a/b/c/open":
+        os.mkdir(name, 0o755 if name.endswith("open") else 0o700, dir_fd=home)
+    os.seteuid(0)
+    for step in range(20):
+        if step == 10:
+            os.close(passes(owner, "a/b/c/open", home))
+            os.seteuid(owner)
+            os.rename("guest", "a/b/c/guest", src_dir_fd=home, dst_dir_fd=home)
+            os.seteuid(0)
+            assert passes(other, "../open", guest) < 0
+        os.close(passes(owner, "a/b/c/open", home))
+        for path in "a/b", "a/b/c", "a/b/c/open":
+            assert passes(other, path, home) < 0, (step, path)
+    assert passes(other, "../open", guest) < 0
+    os.close(guest)
+    os.close(home)
+
+
+def moved_names_are_current() -> None:
+    """A split has moved most of these names away from their inodes."""
+    names = [f"split/{number}" for number in range(4500)]
+    os.mkdir(one("split"))
+    for number, name in enumerate(names):
+        os.mknod(one(name), 0o600 | number % 8)
+    time.sleep(2.2)  # others get grants once the changes are so old
+    for changed in False, True:
+        for number, name in enumerate(names):
+            if changed and number % 500 == 1:
+                os.chmod(one(name), 0o400)
+            mode = 0o400 if changed and number % 500 == 1 else 0o600 | number % 8 & ~0o022
+            assert os.stat(two(name)).st_mode & 0o777 == mode, name
+
+
 def a_listing_of_attributes_costs_one_request_a_file() -> None:
     os.mkdir(one("many"))
     for number in range(200):
         os.mknod(one(f"many/{number}"))
     sizes = ["find", two("many"), "-printf", "%s"]
-    listings.append(counted("names_ops", lambda: subprocess.check_output(sizes)))
+    listings = [counted("names_ops", lambda: subprocess.check_output(sizes))]
     time.sleep(2.2)  # ls also asks for each ACL, which is cached once the changes are 2 s old
     long = ["ls", "-l", two("many")]
     listings.append(counted("names_ops", lambda: subprocess.check_output(long)))
     print(f"requests for 200 files: {listings}", flush=True)
-    assert max(listings) < 400, "each file costs a second request"
+    assert max(listings) < 300, "half of the files cost a second request"
 
 
 def names_are_current() -> None:
@@ -454,10 +510,10 @@ def two_mounts_keep_their_promise() -> None:
         assert read(there) == model, where
 
 
-listings: list[int] = []  # requests
 TESTS = [sealed_files_are_read_once, cached_openings_count_as_use, mapped_pages_survive_an_open,
          a_listing_of_attributes_costs_one_request_a_file, names_are_current,
          a_lock_shows_removed_directories, a_rename_sends_buffered_writes,
+         private_names_open_no_directory, moved_names_are_current,
          a_remade_directory_is_found, a_new_name_replaces_a_future_time, appends_are_whole,
          synchronous_writes_are_synced, locks_hand_mapped_pages_over]
 if WAY == "default":
@@ -471,4 +527,3 @@ os.mkdir(one(""))
 for test in *TESTS, two_mounts_keep_their_promise:
     print(f"{WAY}: {test.__name__}, seed {SEED}", flush=True)
     test()
-sys.exit(0 if max(listings) < 300 else 3)  # known_faults.txt

@@ -17,7 +17,7 @@ for way in ${WAYS:-default close-to-open}; do
     for point in "$work/$way.1" "$work/$way.2"; do
         if [ "$way" = default ]; then mount_up "$point"; else mount_up "$point" "--$way"; fi
     done
-    run_model env CAPSTAN_ROOT="$root" timeout 900 python3 "$top_srcdir/tests/mount/cache.py" \
+    CAPSTAN_ROOT="$root" timeout 900 python3 "$top_srcdir/tests/mount/cache.py" \
         "$way" "$capstan" "$work/$way.1" "$work/$way.2" "$seed" ||
         fail "$way: $(cat "$work/mount.log")"
     timeout 900 "$top_builddir/tests/posix/model" "$work/$way.1" "$work/oracle" "$seed" \
@@ -33,4 +33,3 @@ gives 1 '-r seals the files in it' seal /tree
 gives 1 '/none' seal /none /tree/file
 gives 0 sealed tier status /tree/file
 gives 0 '' seal -r /tree
-[ -z "${met_known_fault-}" ] || fail "a split directory costs a listing half more requests"

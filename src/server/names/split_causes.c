@@ -1,9 +1,11 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
  * Inodes stay where they were made, and a name that has moved away from its inode
- * costs one more request. So parts split early. A file's first stripe lies with its
- * name, so a few names are enough if their files are large, or if their creators
- * would queue at one target.
+ * costs one more request. Most directories stay small, so the first split comes late.
+ * A directory that has split is likely to grow on, so its parts split early.
+ *
+ * A file's first stripe lies with its name, so a few names are enough if their files
+ * are large, or if their creators would queue at one target.
  */
 #include "server/names/split_causes.h"
 
@@ -73,13 +75,14 @@ static bool is_due(const struct srv_target *target, const struct own_part *own,
     bool has_large_files =
         filling->bytes >= BYTES_MIN && filling->bytes / names >= LARGE_BYTES;
 
-    /* A later part needs as many names for each child as the first. */
-    if (names * PART_CHILDREN >=
-        (uint64_t)target->config.limits.part_names *
-            (own->part.depth > 0 ? part_children(&own->part) : PART_CHILDREN))
-        return true;
+    /* A later part needs a fixed count of names for each child. */
     if (own->part.depth > 0)
-        return names >= LATER_NAMES_MIN && has_large_files;
+        return names * PART_CHILDREN >=
+                   (uint64_t)target->config.limits.part_names *
+                       part_children(&own->part) ||
+               (names >= LATER_NAMES_MIN && has_large_files);
+    if (names >= target->config.limits.whole_names)
+        return true;
     if (file != NULL && file->layout.width < part_children(&own->part))
         return true;
     return names >= FIRST_NAMES_MIN &&
