@@ -34,7 +34,7 @@ preloads() { srun -N1 -n1 "\$@" printenv LD_PRELOAD; }
 [ "\$(preloads)" = "\$LD_PRELOAD" ]
 [ "\$(preloads --export=LD_PRELOAD,PATH)" = "\$LD_PRELOAD" ]
 [ "\$(preloads --export=PATH)" = "\${LD_PRELOAD%%:*}" ]
-[ "\$(preloads --export=ALL,LD_PRELOAD=libm.so.6)" = "\${LD_PRELOAD%%:*}:libm.so.6" ]
+[ "\$(preloads --export=PATH,LD_PRELOAD=libm.so.6)" = "\${LD_PRELOAD%%:*}:libm.so.6" ]
 mkdir run/case && cd run/case && cp $home/static .
 sees ./static .
 sees -n2 --export=NONE --cpu-bind none --overlap -J sh -- static $home/data
