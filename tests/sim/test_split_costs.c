@@ -143,9 +143,9 @@ static void test_names_creators_and_bytes_each_cause_a_split(void)
     struct capstan_file *file;
     size_t done;
 
-    fill(dir, 0, 127, 2);
+    fill(dir, 0, 4095, 2);
     CU_ASSERT_EQUAL(sim_counter(&sim, COUNTER_splits), 0);
-    fill(dir, 127, 128, 1);
+    fill(dir, 4095, 4096, 1);
     CU_ASSERT_EQUAL(sim_counter(&sim, COUNTER_splits), 1);
     sim_fini(&sim);
 
@@ -223,11 +223,11 @@ static void test_a_silent_target_takes_no_names_away(void)
 
     fill(dir, 0, 1, 1);
     sim.servers[fanout_target(&fanout, slot) - 1].is_hung = true;
-    fill(dir, 1, 300, 1);
-    CU_ASSERT_EQUAL(count_names(dir), 300);
+    fill(dir, 1, 4300, 1);
+    CU_ASSERT_EQUAL(count_names(dir), 4300);
     sim.servers[fanout_target(&fanout, slot) - 1].is_hung = false;
     sim_run(&sim, 10 * NS_PER_SEC);
-    fill(dir, 300, 301, 1);
+    fill(dir, 4300, 4301, 1);
     CU_ASSERT_EQUAL(sim_counter(&sim, COUNTER_splits), 1);
     sim_fini(&sim);
 }
