@@ -432,6 +432,8 @@ static void test_nobody_is_connected_to_himself(void)
         printf("left out: a network namespace, which needs CAP_SYS_ADMIN ... ");
         return;
     }
+    if (status != 0)
+        printf("wait status %#x ... ", (unsigned)status);
     CU_ASSERT_EQUAL(status, 0);
 }
 
