@@ -35,7 +35,8 @@ static int set_variables(const char *view, const char *later)
         first = others, second = later;
     else
         return 0;
-    if (asprintf(&list, "%s%s%s", first, *second != '\0' ? ":" : "", second) < 0)
+    if (asprintf(&list, "%s%s%s", first, *second != '\0' ? ":" : "", second) <
+        0)
         return -ENOMEM;
     return setenv("LD_PRELOAD", list, 1) == 0 ? 0 : -errno;
 }
