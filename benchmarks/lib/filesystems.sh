@@ -8,6 +8,7 @@
 #   installed_peers      prints those of orangefs, cephfs, moosefs and gluster that are installed
 #   system_up SYSTEM     a peer; capstan; close-to-open; libfabric; local; or the path of another
 #                        built checkout, for its Capstan. Exits with 2 if it does not start.
+#                        previous is the last release, whose built checkout the variable PREVIOUS names.
 #                        munge is capstan with `--auth munge`; with user-mount and munge-user the user mounts
 #   system_down
 #   serve_from_disk DIR  later systems keep their data in $disk, a new directory there
@@ -154,6 +155,7 @@ build_of() {
     case $1 in
     capstan | close-to-open | cached | libfabric | preload | mpi-io | sealed | plug-ins | posix | library | munge* | user-mount)
         echo "$build" ;;
+    previous) realpath -m "${PREVIOUS:?name a built checkout of the last release}/build" ;;
     */*) realpath -m "$1/build" ;;
     esac
 }
@@ -167,6 +169,7 @@ start() {
     close-to-open) start_build "$build" --close-to-open ;;
     cached) start_build "$build" --cache 1 --lazy ;;
     gluster-cached) GLUSTER_GROUPS="metadata-cache nl-cache" start_gluster ;;
+    previous) start "$(build_of previous)/.." ;;
     */*) start_capstan "$(cd "$1" && pwd)" ;;
     local | orangefs | moosefs | cephfs | gluster | fuse | posix | library | munge | munge-user | user-mount) "start_$1" ;;
     *) echo "no such system"; return 1 ;;

@@ -14,6 +14,7 @@ Data = dict[str, Any]
 AGREEMENT = 1.2  # the greatest figure of a headline's runs over the least
 BAR_MAX = 19  # characters of the longest bar in README
 TITLES = {"capstan": "Capstan", "libfabric": "over libfabric", "close-to-open": "`--close-to-open`",
+          "previous": "Capstan 0.9", "preload": "preload library",
           "gluster": "GlusterFS", "moosefs": "MooseFS", "local": "local files",
           "orangefs": "OrangeFS", "cephfs": "CephFS",
           "webdataset": "webdataset", "streaming": "mosaicml-streaming", "litdata": "litdata"}
@@ -122,7 +123,11 @@ def comparison(data: Data) -> Iterator[str]:
         lines.append(["geometric mean of the multiples",
                       *(f"{mean(data, system):.2f}" for system in systems), ""])
     yield table([RATES.get(name, "seconds"), *titles, "multiple"], lines)
-    if name == "kernels":
+    if losses := [row for row in select(data["turns"], "lost-ms").values()
+                  if len(row) == len(systems)]:
+        yield table(["sum", *titles], [["ms that the computation loses", *(
+            number(sum(median(row[system]) for row in losses)) for system in systems)]])
+    elif name == "kernels":
         yield table(["sum", *titles], list(counts(data)))
     if name == "hdf5_jobs":
         for count in "requests/sample", "KB/sample":
