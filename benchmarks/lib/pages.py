@@ -129,11 +129,6 @@ def comparison(data: Data) -> Iterator[str]:
             number(sum(median(row[system]) for row in losses)) for system in systems)]])
     elif name == "kernels":
         yield table(["sum", *titles], list(counts(data)))
-    if name == "hdf5_jobs":
-        for count in "requests/sample", "KB/sample":
-            yield table([count, *titles], [
-                [job, *(number(median(row[key])) if key in row else "-" for key in systems)]
-                for job, row in select(data["turns"], count).items()])
     if name == "loaders":
         for count, title in ("first-batch", "the first batch"), ("resume", "resume"):
             yield table([f"seconds to {title}", *titles, "multiple"],
@@ -141,7 +136,7 @@ def comparison(data: Data) -> Iterator[str]:
         yield table(["fastest setting", *titles], [
             [job, *(dict(key.split("@") for key in row)[system] for system in systems)]
             for job, row in data["turns"].items() if ":" not in job])
-    if name in ("training_jobs", "loaders"):
+    if name in ("training_jobs", "loaders") and not losses:
         yield table(["bytes moved over bytes used", *titles], [
             [job, *(number(median(row[system])) for system in systems)]
             for job, row in select(data["turns"], "moved/used").items()])
