@@ -153,17 +153,20 @@ static void test_names_creators_and_bytes_each_cause_a_split(void)
     CU_ASSERT_EQUAL(sim_counter(&sim, COUNTER_splits), 1);
     sim_fini(&sim);
 
-    dir = begin(4);
-    for (unsigned i = 0; i < 8; i++) {
-        CU_ASSERT_EQUAL_FATAL(
-            capstan_inode_open(sim.clients[0], fill(dir, i, i + 1, 1),
-                               CAPSTAN_OPEN_WRITE, &file, NULL),
-            0);
-        CU_ASSERT_EQUAL(capstan_file_write(file, 0, bytes, MIB / 2, &done), 0);
-        capstan_file_close(&file);
+    for (unsigned count = 8; count <= 128; count *= 16) {
+        dir = begin(4);
+        for (unsigned i = 0; i < count; i++) {
+            CU_ASSERT_EQUAL_FATAL(
+                capstan_inode_open(sim.clients[0], fill(dir, i, i + 1, 1),
+                                   CAPSTAN_OPEN_WRITE, &file, NULL),
+                0);
+            CU_ASSERT_EQUAL(
+                capstan_file_write(file, 0, bytes, 4 * MIB / count, &done), 0);
+            capstan_file_close(&file);
+        }
+        CU_ASSERT_EQUAL(sim_counter(&sim, COUNTER_splits), 1);
+        sim_fini(&sim);
     }
-    CU_ASSERT_EQUAL(sim_counter(&sim, COUNTER_splits), 1);
-    sim_fini(&sim);
 }
 
 /* Make a directory with so many files. @return true if it has split before the first. */

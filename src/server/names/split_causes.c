@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
  * Inodes stay where they were made, and a name that has moved away from its inode
- * costs one more request. Most directories stay small, so the first split comes late.
- * A directory that has split is likely to grow on, so its parts split early.
+ * costs one more request. Most directories stay small, so one of tiny files first splits
+ * late. One that has split is likely to grow on, so its parts split early.
  *
  * A file's first stripe lies with its name, so a few names are enough if their files
  * are large, or if their creators would queue at one target.
@@ -19,7 +19,8 @@
 #define FIRST_NAMES_MIN 8u /* in the first part, for any cause but the count */
 #define LATER_NAMES_MIN 32u
 #define BYTES_MIN (UINT64_C(2) << 20)
-#define LARGE_BYTES (128u << 10) /* of a file, on average */
+#define LARGE_BYTES (128u << 10)         /* of a file, on average */
+constexpr uint64_t TINY_BYTES = 8 << 10; /* likewise; less loads no link */
 #define CREATORS_MIN 3u
 #define CREATORS_NS NS_PER_SEC
 #define PART_SLOTS 256u
@@ -81,7 +82,9 @@ static bool is_due(const struct srv_target *target, const struct own_part *own,
                    (uint64_t)target->config.limits.part_names *
                        part_children(&own->part) ||
                (names >= LATER_NAMES_MIN && has_large_files);
-    if (names >= target->config.limits.whole_names)
+    if (names >= (filling->bytes / names >= TINY_BYTES
+                      ? target->config.limits.part_names
+                      : target->config.limits.whole_names))
         return true;
     if (file != NULL && file->layout.width < part_children(&own->part))
         return true;
