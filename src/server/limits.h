@@ -24,7 +24,7 @@ struct srv_limits {
     unsigned queue_depth;  /* operations at the device */
     unsigned listings_max; /* directory pages being made */
     unsigned whole_names; /* at which a directory first splits, at the latest */
-    unsigned part_names; /* likewise for later parts, and for files with data */
+    unsigned part_names;  /* likewise for later parts, or files with data */
     unsigned locks_max;   /* byte ranges, held or waited for */
     unsigned removed_max; /* files without a name, of each kind that is kept */
     unsigned grants_max;  /* of mounts: mounts/grants.h */
