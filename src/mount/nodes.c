@@ -54,7 +54,7 @@ struct node {
     struct capstan_stat stat; /* a directory's, as last seen */
     uint64_t known_ns;        /* until then, that counts */
     uint64_t lent_ns;         /* until then, the kernel may keep names in it */
-    uint32_t user; /* who has been given it, or EVERYBODY; 0: nobody yet */
+    uint32_t user;       /* its only user, or EVERYBODY; 0: it has none yet */
     uint64_t private_ns; /* as lent_ns, for names that were lent to that user */
     struct alias_record *saved; /* or NULL */
     UT_hash_handle by_id, by_name;
