@@ -11,8 +11,7 @@
 
 #include <sched.h>
 
-constexpr uint64_t SLICE_MIN_NS =
-    500 * NS_PER_US; /* Linux's last 0.7 ms or more */
+constexpr uint64_t TICK_MIN_NS = NS_PER_MS;
 constexpr uint64_t PAUSE_MAX_NS =
     NS_PER_SEC; /* the process may have been stopped */
 constexpr unsigned FACTOR_MAX = 64;
@@ -25,6 +24,18 @@ static thread_local struct {
     unsigned factor;   /* the last pause over its yield; 0: the CPU was free */
     unsigned nshort;   /* yields since the last long one */
 } crowd;
+
+/* True if a yield was as long as another thread's time slice. Such a slice lasts until
+ * one of Linux's ticks. Many ranks that share a core give shorter delays. */
+static bool is_slice(uint64_t gone_ns)
+{
+    struct timespec tick = {};
+
+    if (gone_ns < TICK_MIN_NS / 2)
+        return false;
+    clock_getres(CLOCK_MONOTONIC_COARSE, &tick);
+    return gone_ns > (uint64_t)tick.tv_nsec / 2;
+}
 
 bool spin_is_crowded(void)
 {
@@ -39,7 +50,7 @@ bool spin_yield(void)
         return false;
     sched_yield();
     gone_ns = clock_now(clock_real()) - before_ns;
-    if (gone_ns > SLICE_MIN_NS) {
+    if (is_slice(gone_ns)) {
         crowd.factor =
             crowd.factor == 0 ? 4 : least(4 * crowd.factor, FACTOR_MAX);
         crowd.until_ns =

@@ -6,6 +6,8 @@
 #define sched_yield simulated_yield
 #define nanosleep simulated_sleep
 #define clock_real simulated_clock
+#define clock_getres simulated_resolution
+static int simulated_resolution(clockid_t clock, struct timespec *tick);
 static int simulated_yield(void);
 static int simulated_sleep(const struct timespec *time, struct timespec *left);
 
@@ -18,6 +20,13 @@ constexpr uint64_t SLICE_NS = 4 * NS_PER_MS;
 static uint64_t now_ns = NS_PER_SEC;
 static uint64_t yield_ns; /* how long the next yields take */
 static uint64_t yielded_ns, slept_ns;
+static uint64_t tick_ns = SLICE_NS;
+
+static int simulated_resolution(clockid_t clock, struct timespec *tick)
+{
+    *tick = clock_timespec(tick_ns);
+    return 0;
+}
 
 static uint64_t read_clock(const struct clock *clock)
 {
@@ -69,6 +78,17 @@ static void test_a_lost_slice_ends_yields(void)
     CU_ASSERT_TRUE(spin_is_crowded());
     CU_ASSERT_FALSE(spin_yield());
     CU_ASSERT_EQUAL(yielded_ns, SLICE_NS);
+}
+
+static void test_only_a_tick_is_a_lost_slice(void)
+{
+    wait_for(2 * NS_PER_SEC, 10 * NS_PER_US);
+    wait_for(NS_PER_SEC, NS_PER_MS); /* eight ranks poll on this CPU */
+    CU_ASSERT_EQUAL(slept_ns, 0);
+    tick_ns = NS_PER_MS;
+    wait_for(1, NS_PER_MS);
+    CU_ASSERT_TRUE(spin_is_crowded());
+    tick_ns = SLICE_NS;
 }
 
 static void test_a_computing_neighbour_costs_little(void)
@@ -167,6 +187,7 @@ int main(void)
         UNIT_TEST(test_a_rare_catch_does_not_pay),
         UNIT_TEST(test_a_free_cpu_is_never_crowded),
         UNIT_TEST(test_a_lost_slice_ends_yields),
+        UNIT_TEST(test_only_a_tick_is_a_lost_slice),
         UNIT_TEST(test_a_computing_neighbour_costs_little),
         UNIT_TEST(test_a_few_short_yields_prove_nothing),
         UNIT_TEST(test_yields_return_when_the_cpu_is_free),
