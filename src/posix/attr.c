@@ -59,11 +59,14 @@ unsigned attr_access(int flags)
 void attr_set(struct stat *attr_out, const struct capstan_stat *stat,
               enum attr_io_size io_size)
 {
-    bool has_bytes = stat->type == CAPSTAN_FILE && stat->size > 0;
-
     /* Linux's read-ahead would fetch a small file in three steps. */
     if (io_size == ATTR_IO_PAGES && stat->size <= ATTR_SMALL_BYTES)
         io_size = ATTR_IO_DAEMON;
+    /* glibc lists into a buffer of this size, which Linux allocates anew for each call. */
+    if (stat->type == CAPSTAN_DIRECTORY)
+        io_size = ATTR_IO_DAEMON;
+    else if (stat->type != CAPSTAN_FILE || stat->size == 0)
+        io_size = ATTR_IO_WRITES;
     *attr_out = (struct stat){
         .st_ino = stat->ino,
         .st_mode = attr_type(stat->type) | (stat->mode & 07777),
@@ -72,7 +75,7 @@ void attr_set(struct stat *attr_out, const struct capstan_stat *stat,
         .st_gid = stat->gid,
         .st_rdev = stat->rdev,
         .st_size = (off_t)stat->size,
-        .st_blksize = has_bytes ? io_size : ATTR_IO_WRITES,
+        .st_blksize = io_size,
         .st_blocks = (blkcnt_t)((stat->size + SECTOR - 1) / SECTOR),
         .st_atim = clock_timespec(stat->atime_ns),
         .st_mtim = clock_timespec(stat->mtime_ns),
