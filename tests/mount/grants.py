@@ -183,6 +183,25 @@ def attributes_come_in_pages() -> None:
         assert sizes == list(range(1000)) and count < limit
 
 
+def only_dense_lookups_fetch_pages() -> None:
+    """`ls -l` gets its attributes in pages at once. A search for a pattern gets no others."""
+    def stat_all(directory: str, names: list[str]) -> int:
+        return counted("requests", lambda: [os.stat(f"{CACHED}/{directory}/{name}")
+                                            for name in names])
+
+    for directory in "dense", "sparse":
+        os.makedirs(f"{DEFAULT}/{directory}-parent/d")
+        for i in range(2000):
+            os.mknod(f"{DEFAULT}/{directory}-parent/d/{i}")
+    wait_for_grants()
+    dense = stat_all("dense-parent/d", os.listdir(f"{CACHED}/dense-parent/d"))
+    names = os.listdir(f"{CACHED}/sparse-parent/d")[1000:]  # The first page has attributes.
+    stat_all("sparse-parent/d", [name for name in names if name.startswith("11")])
+    others = stat_all("sparse-parent/d", [name for name in names if name < "11"][:30])
+    print(f"2,000 stats of a listing: {dense} requests; 30 after a search: {others}")
+    assert dense < 100 and others >= 30
+
+
 def the_preload_library_fetches_ahead() -> None:
     """Its cache shows each change, also one that has passed the stopped program."""
     def sizes() -> int:
@@ -374,7 +393,7 @@ def a_stopped_mount_is_passed() -> None:
 for check in (a_create_is_one_request, a_new_directory_needs_no_lookups,
               second_import_is_cheap, second_status_is_cheap,
               attributes_come_in_pages, the_preload_library_fetches_ahead,
-              a_picture_costs_one_read,
+              only_dense_lookups_fetch_pages, a_picture_costs_one_read,
               a_busy_neighbor_leaves_a_large_file_cached,
               old_clients_cause_recalls, many_mounts_answer,
               old_replies_displace_no_new_ones, a_links_attributes_are_current,

@@ -289,15 +289,15 @@ void cache_store_entry(struct capstan_grants *grants, struct grant_node *file,
         answer->found = file->id.subject;
 }
 
-bool cache_count_near(struct near_uses uses[NEAR_SLOTS], uint64_t ino)
+unsigned cache_count_near(struct near_uses uses[NEAR_SLOTS], uint64_t ino)
 {
     struct near_uses *slot = &uses[hash_ino(grant_key(ino)) % NEAR_SLOTS];
 
     if (grant_key(slot->last) != grant_key(ino))
         slot->count = 0;
-    slot->count += slot->last != ino && slot->count < NEAR_MIN;
+    slot->count += slot->last != ino && slot->count < GRANT_GROUP;
     slot->last = ino;
-    return slot->count == NEAR_MIN;
+    return slot->count;
 }
 
 /*
@@ -411,6 +411,6 @@ void cache_change(struct capstan_grants *grants, uint16_t target,
         add_name(grants, node, &change->name);
     }
     if (node->answers == NULL && node->names == NULL &&
-        node->nmisses + node->nfound == 0)
+        node->nmisses + node->found.count == 0)
         drop_node(grants, node);
 }

@@ -23,7 +23,6 @@
 
 #define GRANTS_CHANGE_SLOTS 4096u
 #define NEAR_SLOTS 32u
-#define NEAR_MIN 3u /* uses within a group that show the order of creation */
 
 /* The latest uses of files in one group of inodes. */
 struct near_uses {
@@ -53,6 +52,12 @@ struct grant_target {
     } *lent;
 };
 
+/* The lookups in a directory that had to ask, and found their name. */
+struct found_names {
+    uint64_t low_place, high_place;
+    uint32_t count;
+};
+
 /* The cached answers about one subject at one target. */
 struct grant_node {
     struct node_id {
@@ -64,7 +69,7 @@ struct grant_node {
     struct grant_answer *answers;   /* those to lookups come last */
     bool is_used;                   /* since it was the oldest */
     bool was_read;                  /* a file's bytes, or fetched ahead */
-    uint32_t nfound; /* lookups that had to ask, and found their name */
+    struct found_names found;
     uint64_t listed; /* the place up to which attributes were fetched ahead */
     uint8_t nmisses; /* lookups that found nothing */
     /* Hashes of all names that the directory may have here; NULL: not known. */
@@ -150,8 +155,8 @@ void cache_drop_answer(struct capstan_grants *grants,
 /** Evict nodes until the cache is within its size. */
 void cache_make_room(struct capstan_grants *grants);
 
-/** Count a use of a file. @return true if its neighbors were used just now. */
-bool cache_count_near(struct near_uses uses[NEAR_SLOTS], uint64_t ino);
+/** Count a use of a file. @return the recent uses in its group. */
+unsigned cache_count_near(struct near_uses uses[NEAR_SLOTS], uint64_t ino);
 
 static inline const uint8_t *cache_reply(const struct grant_answer *answer)
 {

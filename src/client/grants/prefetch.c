@@ -6,8 +6,9 @@
  * They are asked for once, and help only if they fit a page.
  *
  * Its attributes come a page at a time, once the lookups so far have cost about as much
- * as all pages will. So at worst a program waits twice as long. Lookups in the order of
- * creation are likely to reach all files, so they get the pages at once.
+ * as all pages will. So at worst a program waits twice as long. Dense lookups, in the
+ * order of a listing or of creation, are likely to reach all files, so they get the pages
+ * at once. A search for a pattern is sparse in both orders.
  *
  * A page has no attributes for names that a split has moved away from their inodes. Their
  * lookups, and the requests to their homes, follow the page in bundles.
@@ -27,15 +28,18 @@
 #include "base/hash.h"
 #include "base/mem.h"
 #include "base/number.h"
+#include "base/parts.h"
 
 #define MISSES_FOR_NAMES 2u
 #define FOUND_MIN 3u
 #define BURST_LOOKUPS 32u
-#define ENTRIES_PER_LOOKUP 16u /* that cost as much in a page */
+#define ENTRIES_PER_LOOKUP 8u  /* that cost as much in a page */
 #define ENTRIES_MAX 32768u     /* at one target; more would crowd the cache */
 #define SMALL_ENTRIES_MAX 128u /* at one target */
 #define FULL_PAGES (3 * FANOUT_MAX) /* after the last lookup of a listed file */
 #define LISTED_ALL UINT64_MAX
+constexpr unsigned DENSE_FOUND_MIN = 8;
+constexpr unsigned DENSE_GAP_MAX = 4; /* entries for each lookup */
 constexpr unsigned EARLY_LISTS =
     4; /* after the last listing that followed a state */
 constexpr unsigned MOVED_CALLS = 64;          /* under way at a time */
@@ -130,19 +134,40 @@ static void set_listed(struct capstan_grants *grants, uint16_t target,
     pthread_mutex_unlock(&grants->lock);
 }
 
-static void fetch_attributes(struct capstan_session *session, uint16_t target,
-                             struct proto_req_readdir page, uint32_t nfound,
-                             bool is_in_order, uint64_t deadline_ns)
+/* True if the lookups have reached most entries between the outermost two. */
+static bool is_dense(struct capstan_session *session,
+                     const struct found_names *found,
+                     const struct cli_call *state)
 {
-    struct cli_call call = {.target = target,
-                            .opcode = cli_dir_state_opcode(page.dir),
-                            .req.dir_state.dir = page.dir};
+    uint64_t dir = state->req.dir_state.dir;
+    struct fanout fanout = cluster_fanout(session->cluster, dir);
+    double span = (double)(found->high_place - found->low_place) / 0x1p60;
+
+    if (ino_is_wide(dir))
+        span *= fanout.count;
+    if (ino_is_splitting(dir))
+        span /= part_at(fanout.count, fanout_index(&fanout, found->low_place),
+                        state->rep.dir_part.depth)
+                    .count;
+    return found->count >= DENSE_FOUND_MIN &&
+           span * (double)state->rep.dir_state.entries <=
+               (double)found->count * DENSE_GAP_MAX;
+}
+
+static void fetch_attributes(struct capstan_session *session, uint16_t target,
+                             struct proto_req_readdir page,
+                             const struct found_names *found, bool is_in_order,
+                             uint64_t deadline_ns)
+{
+    struct cli_call call, state = {.target = target,
+                                   .opcode = cli_dir_state_opcode(page.dir),
+                                   .req.dir_state.dir = page.dir};
     struct page got = {.next = {page.dir, LISTED_ALL}};
     uint64_t entries = UINT64_MAX;
 
-    if (cli_call(session, &call, deadline_ns) == 0)
-        entries = call.rep.dir_state.entries;
-    if (entries > ENTRIES_MAX || entries <= nfound + 1)
+    if (cli_call(session, &state, deadline_ns) == 0)
+        entries = state.rep.dir_state.entries;
+    if (entries > ENTRIES_MAX || entries <= found->count + 1)
         return;
     call = (struct cli_call){.target = target,
                              .opcode = PROTO_OP_readdir,
@@ -150,7 +175,8 @@ static void fetch_attributes(struct capstan_session *session, uint16_t target,
                              .is_pinned = true,
                              .take = take_page,
                              .take_ctx = &got};
-    if (!is_in_order && entries > (uint64_t)nfound * ENTRIES_PER_LOOKUP)
+    if (page.after == 0 && !is_in_order && !is_dense(session, found, &state) &&
+        entries > (uint64_t)found->count * ENTRIES_PER_LOOKUP)
         got.next = page;
     else if (cli_call(session, &call, deadline_ns) == 0 && got.entries != NULL)
         fetch_moved(session, target, &got, deadline_ns);
@@ -243,14 +269,25 @@ static void count_lookup(struct capstan_session *session,
         session->answer = grants->answer;
 }
 
+static void count_found(struct found_names *found,
+                        const struct proto_req_lookup *lookup)
+{
+    uint64_t place = hash_place(hash_name(
+        lookup->parent, (const char *)lookup->text.data, lookup->text.len));
+
+    found->low_place =
+        found->count++ == 0 ? place : least(found->low_place, place);
+    found->high_place = greatest(found->high_place, place);
+}
+
 void cli_grants_prefetch(struct capstan_session *session,
                          const struct cli_call *lookup, uint64_t deadline_ns)
 {
     struct proto_req_readdir page = {lookup->req.lookup.parent, LISTED_ALL};
     struct capstan_grants *grants = session->grants;
     bool wants_names = false, is_in_order = false;
+    struct found_names found = {};
     struct grant_node *node;
-    uint32_t nfound = 0;
 
     if (session->answer == NULL) {
         count_lookup(session, lookup);
@@ -269,11 +306,14 @@ void cli_grants_prefetch(struct capstan_session *session,
         node->nmisses < MISSES_FOR_NAMES)
         wants_names =
             ++node->nmisses == MISSES_FOR_NAMES && node->names == NULL;
-    if (node != NULL && lookup->rc == 0 && lookup->granted.is_new)
+    if (node != NULL && lookup->rc == 0 && lookup->granted.is_new) {
         is_in_order = cache_count_near(grants->lookups_near,
-                                       lookup->rep.lookup.inode.ino);
-    if (node != NULL && lookup->rc == 0 && lookup->granted.is_new &&
-        (nfound = ++node->nfound) >= FOUND_MIN) {
+                                       lookup->rep.lookup.inode.ino) >=
+                      GRANT_GROUP / DENSE_GAP_MAX;
+        count_found(&node->found, &lookup->req.lookup);
+        found = node->found;
+    }
+    if (found.count >= FOUND_MIN) {
         page.after = node->listed;
         node->listed =
             LISTED_ALL; /* so that no other thread asks for this page */
@@ -282,7 +322,7 @@ void cli_grants_prefetch(struct capstan_session *session,
     if (wants_names)
         fetch_names(session, lookup, deadline_ns);
     else if (page.after != LISTED_ALL)
-        fetch_attributes(session, lookup->target, page, nfound, is_in_order,
+        fetch_attributes(session, lookup->target, page, &found, is_in_order,
                          deadline_ns);
 }
 

@@ -24,6 +24,7 @@
 #include <stdlib.h>
 #include <string.h>
 
+#define NEAR_MIN 3u /* uses within a group that show the order of creation */
 #define SMALL_FILE_MAX 16384u
 
 struct small_files {
@@ -180,7 +181,7 @@ static int take(struct capstan_session *session, uint64_t ino, void *memory,
         cache_drop_answer(grants, answer);
         rc = 0;
     } else if (node != NULL && !node->was_read) {
-        if (cache_count_near(grants->reads_near, ino))
+        if (cache_count_near(grants->reads_near, ino) >= NEAR_MIN)
             rc = -ENOENT;
         else
             node->was_read = true;
