@@ -1,6 +1,6 @@
 dnl SPDX-License-Identifier: BSD-3-Clause
 AC_PREREQ([2.71])
-AC_INIT([capstan], [0.9.0], [], [capstan])
+AC_INIT([capstan], [1.0.0], [], [capstan])
 AC_CONFIG_SRCDIR([include/capstan/session.h])
 AC_CONFIG_AUX_DIR([src/build/aux])
 AC_CONFIG_MACRO_DIRS([src/build/m4])
