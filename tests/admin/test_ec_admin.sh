@@ -197,8 +197,10 @@ gives 0 "" upkeep --trash 1d
 gives 0 "" put "$work/d/a" /gone
 gives 0 "" ec encode /gone
 gives 0 "" rm /gone
-must_hold "it['queued']['files'] == 4" ec decode -r --no-wait /d
-gives 0 "4 files (4.3 MiB) decoded" ec decode -r /d
+gives 0 "1 file (1.4 MiB) decoded" ec decode /d/a
+must_hold "it['queued']['files'] == 2 and it['skipped_plain']['files'] == 2" ec decode -r --no-wait /d
+must_hold "it['done']['files'] + it['skipped_plain']['files'] == 4" ec decode -r /d
+gives 0 "4 files (4.3 MiB) skipped: not coded" ec decode -r /d
 gives 1 "those in the trash" server remove s4
 gives 0 "" undelete --purge /gone
 at_last holds "it['coded_files'] == 0" ask ec status

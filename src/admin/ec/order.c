@@ -23,7 +23,7 @@
 #define PAUSE_NS (100 * NS_PER_MS)
 #define STALL_NS (600 * NS_PER_SEC)
 
-enum outcome { DONE, QUEUED, SMALL, ABSENT, FAILED, OUTCOMES };
+enum outcome { DONE, QUEUED, SMALL, ABSENT, PLAIN, FAILED, OUTCOMES };
 
 struct file {
     struct file *next;
@@ -79,17 +79,29 @@ static void count(struct ordering *all, enum outcome outcome, uint64_t size)
  * Ordering.
  */
 
+/* Order a file's copies. A plain file gets the order too, which clears the
+ * failure of an earlier coding. */
+static int order_decode(struct capstan_session *session, uint64_t ino,
+                        bool *was_plain_out)
+{
+    struct capstan_ec_file before;
+    int rc = capstan_ec_stat(session, ino, &before);
+
+    *was_plain_out = rc == 0 && before.state == CAPSTAN_EC_PLAIN;
+    return rc == -ETIMEDOUT ? rc : capstan_ec_decode(session, ino);
+}
+
 static int order_file(void *ctx, struct capstan_session *session, void *kit,
                       void *job)
 {
     struct ordering *all = ctx;
     struct file *file = job;
-    bool is_decode = all->request->is_decode;
+    bool is_decode = all->request->is_decode, was_plain = false;
     int rc = all->is_cut_off ? -ECANCELED
-             : is_decode     ? capstan_ec_decode(session, file->ino)
+             : is_decode     ? order_decode(session, file->ino, &was_plain)
                              : capstan_ec_encode(session, file->ino);
 
-    file->outcome = rc == 0                       ? QUEUED
+    file->outcome = rc == 0                       ? (was_plain ? PLAIN : QUEUED)
                     : rc == -EINVAL && !is_decode ? ABSENT
                                                   : FAILED;
     if (file->outcome == FAILED && rc != -ECANCELED)
@@ -234,11 +246,15 @@ static void await_all(struct ordering *all)
 
 static void print_outcomes(const struct ordering *all)
 {
-    static const char *const keys[] = {"done", "queued", "skipped_small",
-                                       "skipped_absent", "failed"};
+    static const char *const keys[] = {"done",          "queued",
+                                       "skipped_small", "skipped_absent",
+                                       "skipped_plain", "failed"};
     const char *const words[] = {all->request->is_decode ? "decoded" : "coded",
-                                 "queued", "skipped: below 1 MiB",
-                                 "skipped: absent", "failed"};
+                                 "queued",
+                                 "skipped: below 1 MiB",
+                                 "skipped: absent",
+                                 "skipped: not coded",
+                                 "failed"};
     struct json json;
 
     for (unsigned i = 0; !all->request->is_json && i < OUTCOMES; i++) {
