@@ -67,6 +67,17 @@ def raises(code: int) -> Iterator[None]:
 
 
 @contextlib.contextmanager
+def says(text: str) -> Iterator[None]:
+    """As raises(), for a worker's error, which changes its type."""
+    try:
+        yield
+    except Exception as error:
+        assert text in str(error), error
+    else:
+        raise AssertionError(f"no error that says {text}")
+
+
+@contextlib.contextmanager
 def warns(text: str) -> Iterator[None]:
     with warnings.catch_warnings(record=True) as caught:
         warnings.simplefilter("always")
@@ -168,6 +179,57 @@ def check_replaced_after_plan() -> None:
             next(iter(data))
 
 
+def first_item(data: Any, start: str | None = None) -> int:
+    """Read in this process, or in workers that are started in this way."""
+    import torch.utils.data
+
+    items = iter(torch.utils.data.DataLoader(data, batch_size=None, sampler=[0],
+                                             num_workers=1 if start else 0,
+                                             multiprocessing_context=start))
+    try:
+        return next(items)
+    finally:
+        list(items)  # ends the worker, so that no later fork inherits a live iterator
+
+
+def check_map_without_store() -> None:
+    """Only one of several ranks minds a replaced index, also after its first read."""
+    from capstan import _versions
+
+    for size, comm, start in ("1", None, None), ("2", "self", None), ("2", None, None), \
+            ("2", None, "fork"):
+        with mock.patch.dict(os.environ, RANK="0", WORLD_SIZE=size), \
+                mock.patch.object(_versions, "time") as clock:
+            clock.time.return_value = 1000.0
+            publish("capstan:/map", 1)
+            data = capstan.torch.Dataset("capstan:/map", version_of, comm=comm)
+            assert first_item(data, start) == 1
+            publish("capstan:/map", 2)
+            clock.time.return_value += 60
+            with says("was replaced") if (size, comm) == ("2", None) else contextlib.nullcontext():
+                assert first_item(data, start) == 1
+
+
+def as_late_rank(rank: int) -> None:
+    """The datasets are opened and read before the process group exists. Hosts differ in one."""
+    import torch.distributed as dist
+
+    os.chdir(f"host{rank}")
+    same, other, own = (capstan.torch.Dataset(path, version_of, comm=comm) for path, comm in (
+        ("capstan:/map", None), ("copy", None), ("copy", "self")))
+    assert other[0] == rank + 1
+    dist.init_process_group("gloo", "tcp://127.0.0.1:29501", rank=rank, world_size=2)
+    if rank == 1:
+        dist.barrier()
+    for start in "fork", "fork", "spawn" if rank == 1 else None, None:
+        with says("another version") if rank == 1 else contextlib.nullcontext():
+            first_item(other, start)
+    assert first_item(same, "fork") == same[0] == 2 and own[0] == rank + 1
+    if rank == 0:
+        dist.barrier()
+    dist.barrier()
+
+
 def as_rank(rank: int) -> None:
     """Rank 0 begins with version 1, and rank 1 with version 2."""
     import torch.distributed as dist
@@ -206,7 +268,11 @@ def with_torch(draw: random.Random) -> None:
     import torch.multiprocessing
 
     check_replaced_after_plan()
-    torch.multiprocessing.start_processes(as_rank, nprocs=2, start_method="fork")
+    check_map_without_store()
+    publish("host0/copy", 1)
+    publish("host1/copy", 2)
+    for program in as_rank, as_late_rank:
+        torch.multiprocessing.start_processes(program, nprocs=2, start_method="fork")
 
 
 if __name__ == "__main__":

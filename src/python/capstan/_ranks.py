@@ -95,6 +95,12 @@ def _check_alone() -> None:
                 f"the program by torchrun or `mpirun -n {_number(name)}'"))
 
 
+def has_others() -> bool:
+    """True if the launcher has started several ranks. Unlike find(), this never starts MPI."""
+    return any(_number(name) > 1 for name in (*_SIZES, "OMPI_COMM_WORLD_SIZE")
+               if name != "SLURM_NTASKS")
+
+
 def _of_comm(comm: Any) -> Ranks:
     if isinstance(comm, str) and comm == "self":
         return Ranks(0, 1, "comm")

@@ -99,12 +99,13 @@ class Dataset(torch.utils.data.Dataset):
                  transform: Callable[[Sample], Any] | None = None, *,
                  index: str | None = None, check: bool = True, comm: Any = None):
         self._samples = _alone.Samples(path, index, check=check)
-        _versions.compare(self._samples, comm)
+        self._watch = _versions.Watch(self._samples, comm)
         self.transform = transform
 
     def __getstate__(self) -> dict[str, Any]:
         if multiprocessing.context.get_spawning_popen() is not None:
             _mpi.keep_from_children()
+            self._watch.check(self._samples)  # a spawned worker has no process group
         return self.__dict__
 
     def __len__(self) -> int:
@@ -121,6 +122,7 @@ class Dataset(torch.utils.data.Dataset):
         return self._samples.type.class_to_idx
 
     def _read(self, numbers: Sequence[int]) -> list[Sample]:
+        self._watch.check(self._samples)
         count = len(self._samples)
         items = self._samples.get([int(n) + count if n < 0 else int(n) for n in numbers])
         return [Sample(*item, self._samples.type, self._samples.file_of(item[1]))

@@ -79,6 +79,13 @@ def _key(*facts: Any) -> str:
     return "capstan/" + ascii((os.environ.get("TORCHELASTIC_RESTART_COUNT"), *facts))
 
 
+def _is_first_worker() -> bool:
+    """True also outside a DataLoader's workers."""
+    data: Any = sys.modules.get("torch.utils.data")
+    worker = data and data.get_worker_info()
+    return not worker or worker.id == 0
+
+
 def _other_version(samples: _alone.Samples) -> Error:
     return Error(-errno.ESTALE, (
         f"{samples.index_path}: this rank has another version of it than a rank before: it was "
@@ -92,17 +99,46 @@ def _compare(store: Any, samples: _alone.Samples, key: str) -> tuple[int, bool]:
     return nth, store.compare_set(f"{key}/{nth}", "", own).decode() == own
 
 
-def compare(samples: _alone.Samples, comm: Any) -> None:
-    """For a dataset without epochs: refuse an index that no other rank has, if another rank had
-    a different one at the same open. A rank may have made earlier opens alone."""
-    is_other = False
-    with contextlib.suppress(RuntimeError):  # the store has ended, or ranks are not known
-        if (store := _store()) is not None and _ranks.find(comm).size > 1:
-            key = _key("index", _ranks.team(comm), samples.index_path)
-            is_new = store.add(f"{key}/sum/{samples.index_sum}", 1) == 1
-            is_other = not _compare(store, samples, key)[1] and is_new
-    if is_other:
-        raise _other_version(samples)
+class Watch:
+    """The check for a dataset without epochs. It compares indexes at the open, or else at the
+    first read that has a process group. Until then, reads watch the index's name."""
+
+    def __init__(self, samples: _alone.Samples, comm: Any) -> None:
+        """Refuse an index that no other rank has, if another rank had a different one at the same
+        open. A rank may have made earlier opens alone."""
+        self._team, self._is_settled, is_other = "", True, False
+        self._begin, self._due = time.time(), 0.0
+        with contextlib.suppress(RuntimeError):  # the store has ended, or ranks are not known
+            if (store := _store()) is None:
+                self._team = _ranks.team(comm)
+                self._is_settled = comm is not None and _ranks.find(comm).size == 1
+            elif _ranks.find(comm).size > 1:
+                key = _key("index", _ranks.team(comm), samples.index_path)
+                is_new = store.add(f"{key}/sum/{samples.index_sum}", 1) == 1
+                is_other = not _compare(store, samples, key)[1] and is_new
+        if is_other:
+            raise _other_version(samples)
+
+    def _is_other(self, samples: _alone.Samples) -> bool:
+        """Each epoch's workers come here anew, so this comparison counts no opens."""
+        with contextlib.suppress(RuntimeError):  # the store has ended, or ranks are not known
+            if _ranks.find().size > 1:
+                key, own = _key("late", self._team, samples.index_path), str(samples.index_sum)
+                return _store().compare_set(key, "", own).decode() != own
+        return False
+
+    def check(self, samples: _alone.Samples) -> None:
+        """Call this before a read. A rank's first worker checks for all its workers."""
+        if self._is_settled or not _is_first_worker():
+            return
+        if _join.torch_world() is not None:
+            if self._is_other(samples):
+                raise _other_version(samples)
+            self._is_settled = True
+        elif (now := time.time()) >= self._due:
+            if _ranks.has_others():
+                _refuse_replaced([samples])
+            self._due = now + max(_WATCH_SECONDS, now - self._begin)
 
 
 def announce(paths: Sequence[str], comm: Any) -> None:
@@ -181,7 +217,7 @@ def _refuse_replaced(sources: Sequence[_alone.Samples]) -> None:
         if index_sum != samples.index_sum:
             raise Error(-errno.ESTALE, (
                 f"{samples.index_path} was replaced, and ranks that opened it later read other "
-                "samples: start again, and index only between iterations, or call "
+                "samples: start again, and index only while no rank has it open, or call "
                 "torch.distributed.init_process_group(), so that ranks can compare their indexes"))
 
 
@@ -190,9 +226,7 @@ def guard(steps: Generator[Any, None, None], sources: Sequence[_alone.Samples],
     """The steps of _alone.walk(). A caller that knows their number asks for no more, so the checks
     come before an epoch's last step. Of a rank's workers, the first compares indexes, and the one
     with that step counts as the rank's share."""
-    data: Any = sys.modules.get("torch.utils.data")
-    worker = data and data.get_worker_info()
-    is_first = not worker or worker.id == 0
+    is_first = _is_first_worker()
     with contextlib.closing(steps):
         if reading.ranks == 1 or not (is_first or reading.has_last):
             yield from steps
