@@ -50,6 +50,9 @@ static int scan_tar(struct scanned_file *job)
         pthread_mutex_lock(&job->dataset->lock);
         rc = told_add(&job->scanner->told, &counts, &keys);
         pthread_mutex_unlock(&job->dataset->lock);
+    } else if (counts.why[0] != '\0') {
+        tool_error(job->name, "%s", counts.why);
+        rc = -EIO;
     }
     free(keys.list);
     return rc == 0 && record_end(job->part, &job->data) != 0 ? -EIO : rc;

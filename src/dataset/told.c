@@ -15,8 +15,6 @@ int told_add(struct told *told, const struct group_counts *counts,
     int rc = 0;
 
     all->left_out += counts->left_out;
-    all->symlinks += counts->symlinks;
-    all->lost += counts->lost;
     all->apart += counts->apart;
     all->replaced += counts->replaced;
     all->again += counts->again;
@@ -61,8 +59,6 @@ static void say_what_is_well(const struct group_counts *counts)
         printf("left out %" PRIu64 " members that are no fields: their names "
                "begin with a dot, have no extension, or are __like this__\n",
                counts->left_out);
-    if (counts->symlinks > 0)
-        printf("left out %" PRIu64 " symbolic links\n", counts->symlinks);
     if (counts->apart > 0)
         printf("put together %" PRIu64 " samples whose members lie apart, and "
                "are read in pieces: `tar --sort=name' stores them together\n",
@@ -79,11 +75,6 @@ void told_say(struct told *told, const char *directory)
         printf("%" PRIu64 " files are stored column by column, so each number "
                "is a read: numpy.ascontiguousarray() makes rows load faster\n",
                told->fortran);
-    if (counts->lost > 0)
-        tool_error(directory,
-                   "left out %" PRIu64 " hard links to files that are not "
-                   "before them in their archive: store those, too",
-                   counts->lost);
     if (counts->replaced > 0)
         tool_error(directory,
                    "%" PRIu64 " members were stored more than once: the last "

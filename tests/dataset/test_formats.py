@@ -148,9 +148,9 @@ def hard_links(path):
     for i, (name, _) in enumerate(store):
         links += [(f"{i:03}.a.png", name), (f"{i:03}.b.png", name),
                   (f"{i:03}.txt", b"%d" % i)]
-    write_tar(path + "/a.tar", store + links + [("x.png", "nowhere")])
+    write_tar(path + "/a.tar", store + links)
     return [{"a.png": s["png"], "b.png": s["png"], "txt": b"%d" % i}
-            for i, s in enumerate(left)], "left out 1 hard links"
+            for i, s in enumerate(left)], "left out 12 members"
 
 
 @case

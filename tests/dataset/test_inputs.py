@@ -155,6 +155,24 @@ def test_records_among_other_files() -> None:
         assert values() == rows.tolist()
 
 
+def test_symbolic_links_in_a_tar_lose_no_sample() -> None:
+    write("tree/store/blob", b"inside")
+    write("outside", b"outside")
+    os.mkdir("data")
+    os.mkdir("tree/cat")
+    os.symlink("../store/blob", "tree/cat/1.txt")
+    tar = ["tar", "--sort=name", "-C", "tree", "-cf", "data/a.tar", "."]
+    subprocess.run(tar, check=True)
+    index("data")
+    assert [bytes(sample.fields()["txt"]) for sample in samples("data")] == [b"inside"]
+    os.symlink("../../outside", "tree/cat/2.txt")
+    subprocess.run(tar, check=True)
+    refused("data", says="a.tar: ./cat/2.txt is a link that leads to no file in this archive")
+    subprocess.run([*tar, "--dereference"], check=True)
+    index("data")
+    assert [bytes(sample.fields()["txt"]) for sample in samples("data")] == [b"inside", b"outside"]
+
+
 def test_megatron_loses_no_token() -> None:
     lengths = numpy.array([2, 1, 3, 4, 2], "i4")
     write("t.bin", numpy.arange(12, dtype="i4").tobytes())

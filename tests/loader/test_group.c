@@ -221,12 +221,12 @@ static void test_archives_one_behind_the_other(void)
     CHECK("txt=one", "jpg=A txt=two", "jpg=B");
 }
 
-static void append_link(const char *name, const char *target)
+static void append_link(char type, const char *name, const char *target)
 {
     unsigned char *block = data.bytes + data.size;
     unsigned sum = 0;
 
-    append(name, '1', "", 0);
+    append(name, type, "", 0);
     strcpy((char *)block + LINK_NAME, target);
     memset(block + 148, ' ', 8);
     for (size_t i = 0; i < TAR_BLOCK; i++)
@@ -238,14 +238,51 @@ static void test_links_are_files(void)
 {
     data.size = 0;
     append_file("store", "shared");
-    append_link("a.jpg", "store");
-    append_link("a.png", "a.jpg");
+    append_link('1', "a.jpg", "store");
+    append_link('1', "a.png", "a.jpg");
     append_file("a.txt", "one");
-    append_link("b.jpg", "a.txt");
-    append_link("c.jpg", "missing");
+    append_link('1', "b.jpg", "a.txt");
+    append_link('2', "b.txt", "a.png");
+    append_link('1', "no field", "missing");
     append_end();
-    CHECK("jpg=shared png=shared txt=one", "jpg=one");
-    CU_ASSERT_EQUAL(counts.lost, 1);
+    CHECK("jpg=shared png=shared txt=one", "jpg=one txt=shared");
+    CU_ASSERT_EQUAL(counts.left_out, 2);
+}
+
+static void test_symbolic_links_are_resolved_in_their_archive(void)
+{
+    data.size = 0;
+    append_link('2', "./d/e/a.jpg", ".././../store/next");
+    append_link('2', "./d/e/a.txt", "replaced, so never followed");
+    append_file("./d/e/a.txt", "one");
+    append_link('2', "./store/next", "./blob");
+    append_file("./store/blob", "A");
+    append_link('2', "./latest", "/elsewhere");
+    append_end();
+    append_file("./store/blob", "B");
+    append_link('2', "./b.jpg", "store/blob");
+    CHECK("jpg=A txt=one", "jpg=B");
+}
+
+static void test_fields_that_lead_to_no_member_are_refused(void)
+{
+    static const char *const targets[] = {"missing", "a.jpg",     "/top",
+                                          "top",     "../../top", "e/../../top",
+                                          "",        "../d"};
+
+    for (size_t i = 0; i < sizeof(targets) / sizeof(targets[0]) + 2; i++) {
+        data.size = 0;
+        append_file("top", "A");
+        append_file("/top", "A");
+        append("d/", '5', "", 0);
+        append_link('2', "soft", "top");
+        if (i < 2)
+            append_link('1', "d/a.jpg", i == 0 ? "missing" : "soft");
+        else
+            append_link('2', "d/a.jpg", targets[i - 2]);
+        CU_ASSERT_EQUAL(scan_data(), -EPROTO);
+        CU_ASSERT_PTR_NOT_NULL(strstr(counts.why, "d/a.jpg is a link"));
+    }
 }
 
 static void test_sparse_files_are_whole(void)
@@ -319,6 +356,8 @@ int main(void)
         UNIT_TEST(test_what_comes_again),
         UNIT_TEST(test_archives_one_behind_the_other),
         UNIT_TEST(test_links_are_files),
+        UNIT_TEST(test_symbolic_links_are_resolved_in_their_archive),
+        UNIT_TEST(test_fields_that_lead_to_no_member_are_refused),
         UNIT_TEST(test_sparse_files_are_whole),
         UNIT_TEST(test_damage_and_failed_allocations),
     };

@@ -53,6 +53,8 @@ int capstan_convert_scan(const struct scan_source *source,
             group_scan(source, &index, &scan_out->counts, &keys, &scan_out->at);
     else if (rc == 0)
         rc = jsonl_scan(source, add_row, &index, &scan_out->at, &scan_out->why);
+    if (scan_out->counts.why[0] != '\0')
+        scan_out->why = scan_out->counts.why;
     free(keys.list);
     if (rc == 0)
         rc = index_encode(&index, &scan_out->index, &scan_out->size);

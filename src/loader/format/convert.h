@@ -31,7 +31,7 @@ struct convert_scan {
     size_t size;
     struct group_counts counts; /* of a tar file */
     uint64_t at;                /* on failure: the byte of tar, or the line */
-    const char *why;            /* on failure: static, or NULL */
+    const char *why;            /* on failure: borrowed, or NULL */
 };
 
 /* The types that a CSV cell can be parsed as. Only nulls have CELL_NULL. */

@@ -16,6 +16,8 @@
  * Archives that were joined by cat(1) are first taken each for itself. Then the
  * samples of one join earlier ones of their keys, if no member of it has come
  * before: one has the pictures, the other the labels.
+ *
+ * A symbolic link may lead forward, so it gets its data at its archive's end.
  */
 #include "loader/format/group.h"
 
@@ -28,11 +30,13 @@
 
 #include <ctype.h>
 #include <errno.h>
+#include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
 
 #define NONE UINT32_MAX
 #define OPEN (UINT32_MAX - 1) /* the sample of members of the run */
+#define HOPS_MAX 40           /* of a chain of symbolic links, as in Linux */
 
 /* A file in the archive. */
 struct entry {
@@ -46,10 +50,12 @@ struct entry {
     uint32_t older;  /* the last one of that name before it */
 };
 
-/* A sparse file or a hard link: a header of ours, and pieces. */
+/* A sparse file or a link: a header of ours, and pieces. */
 struct made {
     char *name; /* NULL: it is no field */
     uint64_t first, count;
+    uint64_t target; /* a symbolic link's, by hash; 0: not in the archive */
+    bool is_pending; /* a link that has no data yet */
 };
 
 struct sample {
@@ -80,6 +86,7 @@ struct group {
     struct sample run;          /* the one that is open; count 0: none */
     uint32_t archive;
     uint32_t archive_first; /* its first sample */
+    uint32_t followed;      /* entries whose links were followed */
     bool has_clash;         /* a member of it was in an earlier archive */
 };
 
@@ -157,7 +164,7 @@ static int add_sparse_pieces(struct group *g, const struct member *member,
 }
 
 /* Record the `count` pieces from `first` on as the data of a sparse file or
- * hard link. One that is too long for a sample has none. */
+ * link. One that is too long for a sample has none. */
 static int note_made(struct group *g, const struct member *member,
                      struct entry *entry, uint64_t first, uint64_t count)
 {
@@ -205,30 +212,92 @@ static int read_file(struct group *g, const struct member *member,
     return rc;
 }
 
-/* Give a hard link the data of its target, which came earlier. */
-static int follow_link(struct group *g, const struct member *member,
-                       struct entry *entry)
+static bool is_pending(const struct group *g, uint32_t number)
 {
-    uint64_t hash = hash_name(0, member->link->text, member->link->length);
-    uint32_t found = find(&g->names, hash);
-    const struct entry *to;
-    uint64_t first = g->pieces.count;
-    int rc;
+    uint32_t made = number != NONE ? g->entries.at[number].made : NONE;
 
-    if (found == NONE)
-        return -ENOENT;
-    to = &g->entries.at[found];
+    return made != NONE && g->made.at[made].is_pending;
+}
+
+/* Give a link the data of its target. */
+static int follow_link(struct group *g, struct entry *entry,
+                       const struct entry *to)
+{
+    struct made *made = &g->made.at[entry->made];
+    int rc = 0;
+
     entry->size = to->size;
     entry->data_sum = to->data_sum;
-    if (to->made != NONE)
-        return note_made(g, member, entry, g->made.at[to->made].first,
-                         g->made.at[to->made].count);
-    if (to->size > INDEX_SAMPLE_MAX)
-        return note_made(g, member, entry, first, 0);
-    rc = add_piece(g, INDEX_PIECE_FILE, to->begin + to->head, to->size);
-    return rc != 0
-               ? rc
-               : note_made(g, member, entry, first, g->pieces.count - first);
+    made->is_pending = false;
+    if (to->made != NONE) {
+        made->first = g->made.at[to->made].first;
+        made->count = g->made.at[to->made].count;
+        return 0;
+    }
+    made->first = g->pieces.count;
+    if (to->size <= INDEX_SAMPLE_MAX)
+        rc = add_piece(g, INDEX_PIECE_FILE, to->begin + to->head, to->size);
+    made->count = g->pieces.count - made->first;
+    return rc;
+}
+
+/* Hash the name that a symbolic link leads to. Only leading dots are resolved:
+ * a directory before later ones could be a link itself. */
+static uint64_t hash_target(const struct member *member)
+{
+    const char *name = member->name->text, *link = member->link->text;
+    const char *slash = strrchr(name, '/');
+    size_t length = slash != NULL ? (size_t)(slash + 1 - name) : 0;
+    char path[2 * MEMBERS_NAME_MAX];
+
+    for (;; link = strchr(link, '/') + 1) {
+        if (strncmp(link, "./", 2) == 0)
+            continue;
+        if (strncmp(link, "../", 3) != 0)
+            break;
+        if (length < 2 || name[length - 2] == '.') /* at the top, or at "./" */
+            return 0;
+        slash = memrchr(name, '/', length - 1);
+        length = slash != NULL ? (size_t)(slash + 1 - name) : 0;
+    }
+    snprintf(path, sizeof(path), "%.*s%s", (int)length, name, link);
+    return *link == '/' ? 0 : hash_name(0, path, strlen(path));
+}
+
+/* Record a link. A hard link gets its data at once, from an earlier member. */
+static int read_link(struct group *g, const struct member *member,
+                     struct entry *entry)
+{
+    uint32_t to =
+        find(&g->names, hash_name(0, member->link->text, member->link->length));
+    int rc = note_made(g, member, entry, 0, 0);
+
+    if (rc != 0)
+        return rc;
+    g->made.at[entry->made].is_pending = true;
+    if (member->type == '2')
+        g->made.at[entry->made].target = hash_target(member);
+    else if (to != NONE && !is_pending(g, to))
+        rc = follow_link(g, entry, &g->entries.at[to]);
+    return rc;
+}
+
+/* Give a pending link its data, or fail: its sample would lack a field. */
+static int follow_pending(struct group *g, uint32_t number)
+{
+    struct entry *entry = &g->entries.at[number];
+    uint32_t to = number;
+
+    for (int hop = 0; hop < HOPS_MAX && is_pending(g, to); hop++)
+        to = find(&g->names, g->made.at[g->entries.at[to].made].target);
+    if (to != NONE && !is_pending(g, to))
+        return follow_link(g, entry, &g->entries.at[to]);
+    g->window.at = entry->begin;
+    snprintf(g->counts->why, sizeof(g->counts->why),
+             "%.300s is a link that leads to no file in this archive: make the "
+             "archive with `tar --dereference', or `tar --delete' the link",
+             g->made.at[entry->made].name);
+    return -EPROTO;
 }
 
 /* Add an entry to the end of a sample. */
@@ -338,6 +407,10 @@ static int close_archive(struct group *g)
 {
     int rc = close_run(g);
 
+    for (; rc == 0 && g->followed < g->entries.count; g->followed++)
+        if (g->entries.at[g->followed].sample != NONE &&
+            is_pending(g, g->followed))
+            rc = follow_pending(g, g->followed);
     for (uint64_t i = g->archive_first; rc == 0 && i < g->samples.count; i++) {
         struct sample *sample = &g->samples.at[i];
 
@@ -412,12 +485,8 @@ static int take_file(struct group *g, const struct member *member)
     int rc = GROW(&g->entries);
 
     if (rc == 0)
-        rc = member->type == '1' ? follow_link(g, member, &entry)
-                                 : read_file(g, member, &entry);
-    if (rc == -ENOENT && member->type == '1') {
-        g->counts->lost++;
-        return 0;
-    }
+        rc = member->type == '0' ? read_file(g, member, &entry)
+                                 : read_link(g, member, &entry);
     if (rc == 0)
         rc = store(&g->names, name, number);
     if (rc != 0)
@@ -436,11 +505,8 @@ static int take_member(struct group *g, const struct member *member)
     if (member->archive != g->archive)
         rc = close_archive(g);
     g->archive = member->archive;
-    if (rc == 0 && (member->type == '0' || member->type == '1'))
+    if (rc == 0 && member->type >= '0' && member->type <= '2')
         rc = take_file(g, member);
-    else if (member->type == '2')
-        g->counts->symlinks +=
-            tar_is_field(member->name->text, member->name->length);
     return rc;
 }
 

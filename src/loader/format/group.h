@@ -2,13 +2,14 @@
 /*
  * Find the samples of a tar file as WebDataset does: members that follow each
  * other and share a key. Beyond that, members of a key that lie apart are put
- * together where that makes whole samples, and sparse files and hard links are
- * the files that they stand for.
+ * together where that makes whole samples, and sparse files and links are the
+ * files that they stand for.
  *
  * Units    bytes. Memory: about 70 a member.
  * Threads  one.
- * Failure  -EPROTO (no tar file, or damaged), -EFBIG (a sample beyond
- *          INDEX_SAMPLE_MAX), -E2BIG, -ENOMEM, or what reading returned.
+ * Failure  -EPROTO (no tar file, damaged, or a field is a link to no member),
+ *          -EFBIG (a sample beyond INDEX_SAMPLE_MAX), -E2BIG, -ENOMEM, or what
+ *          reading returned.
  */
 #ifndef CAPSTAN_LOADER_GROUP_H
 #define CAPSTAN_LOADER_GROUP_H
@@ -19,11 +20,10 @@
 /* Counts of the irregularities that a scan found, to report to the user. */
 struct group_counts {
     uint64_t left_out; /* files that are no field of a sample */
-    uint64_t symlinks; /* left out, though they are named as fields are */
-    uint64_t lost;     /* hard links to what is not in the archive */
     uint64_t apart;    /* samples whose members lay apart */
     uint64_t replaced; /* members that came again later */
     uint64_t again;    /* samples with the key of an earlier one */
+    char why[512];     /* the message that refuses a link, or "" */
 };
 
 /*

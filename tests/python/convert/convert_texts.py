@@ -292,6 +292,8 @@ def test_damaged_streams_are_named() -> None:
     for size, cause in (1537, "about byte"), (2000, "damaged: the archive is cut short"):
         write("a.tgz", gzip.compress(archive(range(50))[:size]))
         refused("a.tgz", says="a.tgz: " + cause)
+    write("a.tgz", gzip.compress(archive(range(50))[1024:]))  # without the link's file
+    refused("a.tgz", says="49.jpg is a link that leads to no file in this archive")
     write("a.tgz", gzip.compress(archive(range(50))[:2048]))
     convert("a.tgz", says="no end mark, and may be cut short: a.tgz")
 

@@ -14,8 +14,7 @@ _BLOCK_SIZE = 512
 # For the fields of struct group_counts.
 _WARNINGS = (
     "members are left out, for their names begin with a dot, have no extension, or are "
-    "__like this__", "symbolic links are left out",
-    "hard links are left out, for their files are not before them in the archive",
+    "__like this__",
     "samples have members that lie apart, and are read in pieces",
     "members were stored more than once: the last counts",
     "samples have the key of an earlier one, and are samples of their own")

@@ -49,7 +49,8 @@ class _Source(ctypes.Structure):
 
 class _Scan(ctypes.Structure):
     _fields_ = [("index", ctypes.c_void_p), ("size", ctypes.c_size_t),
-                ("counts", ctypes.c_uint64 * 6), ("at", ctypes.c_uint64), ("why", ctypes.c_char_p)]
+                ("counts", ctypes.c_uint64 * 4), ("counts_why", ctypes.c_char * 512),
+                ("at", ctypes.c_uint64), ("why", ctypes.c_char_p)]
 
 
 class Tally(ctypes.Structure):
@@ -123,7 +124,7 @@ def scan(file: io.BufferedIOBase, size: int, kind: str
     if rc != 0:
         causes = {-errno.EPROTO: "not tar, cut short or damaged",
                   -errno.EFBIG: "a sample beyond 2 GiB"}
-        raise BadText(found.at, (found.why or b"").decode() or causes.get(rc, os.strerror(-rc)))
+        raise BadText(found.at, os.fsdecode(found.why or b"") or causes.get(rc, os.strerror(-rc)))
     index = ctypes.string_at(found.index, found.size)
     _library.capstan_convert_free(found.index)
     _, _, _, _, samples, _, _, pieces, _, _ = _HEADER.unpack_from(index)
