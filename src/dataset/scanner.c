@@ -202,26 +202,6 @@ static int scan_npy(struct scanned_file *job)
                         dataset_take_row, job->part, &job->at);
 }
 
-/* Warn if NAME.idx leaves the last bytes or sequences out of its documents. */
-static void say_loose(const struct scanned_file *job,
-                      const struct megatron *header)
-{
-    bool is_all = job->scanner->tokens > 0;
-
-    if (job->source.size > header->bytes)
-        tool_error(job->name,
-                   "its index ends %" PRIu64 " bytes before it does, and may "
-                   "be another file's: these bytes are %s",
-                   job->source.size - header->bytes,
-                   is_all ? "taken as tokens" : "left out");
-    if (header->loose > 0 && !is_all)
-        tool_error(job->name,
-                   "its table of documents ends early, as where files were "
-                   "merged without theirs: the last %" PRIu64 " sequences are "
-                   "a sample each",
-                   header->loose);
-}
-
 /* Find the documents of NAME.bin by its index, NAME.idx. */
 static int scan_megatron(struct scanned_file *job)
 {
@@ -250,16 +230,24 @@ static int scan_megatron(struct scanned_file *job)
     } else if (job->source.size < header.bytes) {
         job->why = "it is cut short: its index has more tokens";
         rc = -EPROTO;
+    } else if (job->source.size > header.bytes) {
+        job->why = "it has more tokens than its .idx, which may be another "
+                   "file's: fetch the right one, or move it away and give "
+                   "--tokens and --type";
+        rc = -EPROTO;
     } else if (job->scanner->tokens > 0) {
-        say_loose(job, &header);
         if (header.type.bytes != job->scanner->type.bytes)
             rc = check_type(job, header.type.name);
         if (rc == 0)
             rc = scan_tokens(job, 0,
                              job->scanner->type.bytes > 0 ? job->scanner->type
                                                           : header.type);
+    } else if (header.loose > 0) {
+        job->why = "the table of documents in its .idx ends early, as where "
+                   "files were merged without theirs: index those files, or "
+                   "give --tokens";
+        rc = -EPROTO;
     } else {
-        say_loose(job, &header);
         header.type.dims[0] = -1;
         header.type.ndims = 1;
         job->type = type_write(&header.type, NULL);

@@ -175,14 +175,28 @@ def test_symbolic_links_in_a_tar_lose_no_sample() -> None:
 
 def test_megatron_loses_no_token() -> None:
     lengths = numpy.array([2, 1, 3, 4, 2], "i4")
+
+    def write_idx(*table: int) -> None:
+        write("t.idx", b"MMIDIDX\0\0" + struct.pack("<QBQQ", 1, 4, 5, len(table)) +
+              lengths.tobytes() + ((lengths.cumsum(dtype="i8") - lengths) * 4).tobytes() +
+              numpy.array(table, "i8").tobytes())
     write("t.bin", numpy.arange(12, dtype="i4").tobytes())
-    write("t.idx", b"MMIDIDX\0\0" + struct.pack("<QBQQ", 1, 4, 5, 3) + lengths.tobytes() +
-          ((lengths.cumsum(dtype="i8") - lengths) * 4).tobytes() + struct.pack("<3q", 0, 2, 3))
-    index(".", says=("ends early", "last 2 sequences"))
-    assert values() == [[0, 1, 2], [3, 4, 5], [6, 7, 8, 9], [10, 11]]
+    write_idx(0)  # as older releases of Megatron merge files
+    index(".")
+    assert values() == [[0, 1], [2], [3, 4, 5], [6, 7, 8, 9], [10, 11]]
+    write_idx(0, 2, 3)
+    refused(".", says="ends early")
+    index("--tokens", "11", ".")
+    assert values() == [list(range(12))]
     refused("--tokens", "2", "--type", "u2", ".", says="are <i4, not <u2")
+    write_idx(0, 2, 5)
     os.truncate("t.bin", 56)
-    index(".", says=("its index ends 8 bytes before",))
+    for options in [], ["--tokens", "2"]:
+        refused(*options, ".", says="more tokens than its .idx")
+    os.remove("t.idx")
+    index("--tokens", "13", "--type", "i4", ".")
+    assert values() == [[*range(12), 0, 0]]
+    write_idx(0, 2, 5)
     os.truncate("t.bin", 40)
     for options in [], ["--tokens", "2"]:
         refused(*options, ".", says="cut short")
