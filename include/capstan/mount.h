@@ -326,7 +326,7 @@ int capstan_file_append_locked(struct capstan_file *file, const void *memory,
 
 /**
  * Write at the start of a file that this program has just made, and sync the file in the
- * same request. That takes CAPSTAN_FIRST_WRITE_MAX bytes at most, and a server of release 0.9.
+ * same request. That takes CAPSTAN_FIRST_WRITE_MAX bytes at most.
  *
  * @param is_synced_out  always set; false: the write is an ordinary one.
  * @return as capstan_file_write().

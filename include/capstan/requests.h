@@ -72,8 +72,7 @@ typedef void capstan_activity_fn(void *ctx,
  * Visit the requests and locks of all targets: the oldest active ones, the latest
  * slow ones, and some of the locks. An ordinary user gets only that user's own.
  *
- * @return 0, or why a target is left out: -ENOTSUP (a server before 0.9), -ETIMEDOUT,
- *         -ENOMEM.
+ * @return 0, or why a target is left out: -ETIMEDOUT, -ENOMEM.
  */
 int capstan_requests_list(struct capstan_session *session,
                           capstan_activity_fn *each, void *ctx);
@@ -84,7 +83,7 @@ int capstan_requests_list(struct capstan_session *session,
  * @param session  NULL: set the level of this library's own log instead.
  * @param level    "error", "warn", "info" or "debug".
  * @return 0, -EINVAL (level), -EPERM (an ordinary user), or why a server is left
- *         out: -ENOTSUP, -ETIMEDOUT, -ENOMEM.
+ *         out: -ETIMEDOUT, -ENOMEM.
  */
 int capstan_log_level_set(struct capstan_session *session, const char *level);
 

@@ -161,8 +161,8 @@ int control_upgrade(const struct mount_options *given)
             given->point,
             "a Capstan mount is already there, but no keeper that "
             "could upgrade it. For another user's mount, run this as that "
-            "user or as root. Otherwise the mount is older than 0.9, or "
-            "has lost its keeper: unmount it first");
+            "user or as root. Otherwise the mount has lost its keeper: "
+            "unmount it first");
     program = open("/proc/self/exe", O_PATH | O_CLOEXEC);
     if (program < 0)
         return mount_fail("/proc/self/exe", strerror(errno));

@@ -4,7 +4,7 @@
  * On every network a small message costs nearly as much as a full one.
  *
  * A bundle is whole messages, one behind the other, each with its own header
- * and check. Only peers with the feature `bundles` get them.
+ * and check.
  *
  * The happy path: a message that others may follow (rpc_set_burst(),
  * rpc_call.has_more) stays here, and those others are copied behind it. The

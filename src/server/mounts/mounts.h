@@ -1,7 +1,7 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
  * A target's state for mounts, kept in memory under leases: their locks, and
- * the removed files that they have open. Both need level 1.
+ * the removed files that they have open.
  *
  * A mark in the name store says that leases may be outstanding. A server that
  * finds it at its start grants no new lock for one lease period, in which
