@@ -116,6 +116,24 @@ same_rights changed "$mnt/changed"
 cap sync capstan:/changed back
 same_rights changed back
 
+# Rights that are taken away alone leave the copies too.
+echo lent | tee changed/lent >changed/taken
+setfacl -m u:1002:r,g::-,o::- changed/lent changed/taken
+setfacl -m u:1003:r changed/lent
+cap sync changed capstan:/changed
+cap sync capstan:/changed back
+sleep 0.05 # a tick of the kernel's clock
+setfacl -x u:1002 changed/lent
+setfacl -b changed/taken
+setfacl -m u:1001:- changed/plain
+cap sync changed capstan:/changed
+cap sync capstan:/changed back
+allowed "$local/changed" >"$work/allowed"
+for copy in "$mnt/changed" "$local/back"; do
+    [ -z "$(allowed "$copy" | LC_ALL=C comm -13 "$work/allowed" - | tee /dev/stderr)" ] ||
+        fail "$copy has kept rights"
+done
+
 # Files without an ACL inherit the destination's own default ACL, as any new file does.
 cap sync files capstan:/in/synced
 getfacl -pn "$mnt/in/synced/plain" | grep -q '^user:1004' || fail "sync inherits nothing"

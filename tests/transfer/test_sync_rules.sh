@@ -196,6 +196,54 @@ before=$(counter bytes_sent)
 syncs '0 4 0' labels capstan:/fetched-labels
 [ "$(counter bytes_sent)" = "$before" ] || fail "an unchanged import was read again"
 
+# --- a change of the mode alone ----------------------------------------------------
+modes() { # MODES PATH...
+    wanted=$1
+    shift
+    found=$(for path; do
+        rm -rf seen
+        case $path in /*) cap cp -rp "capstan:$path" seen && path=seen ;; esac
+        stat -c %a "$path"
+    done | xargs)
+    [ "$found" = "$wanted" ] || fail "$*: modes '$found', not '$wanted'"
+}
+save 1 rights/secret rights/script rights/team rights/closed rights/deep/f
+chmod 664 rights/team
+chmod 775 rights/deep
+cap sync rights capstan:/rights
+cap sync capstan:/rights rights-out
+cap sync capstan:/rights rights
+modes '664 775' rights/team rights/deep # their copies have lost only the umask
+cap chmod 600 /rights/closed
+chmod 600 rights/secret
+chmod 755 rights/script
+chmod 640 rights/closed
+chmod 700 rights/deep
+syncs '0 5 0' --dry-run rights capstan:/rights
+modes 644 /rights/secret
+syncs '0 5 0' rights capstan:/rights
+modes '600 755 600 700' /rights/secret /rights/script /rights/closed /rights/deep
+syncs '0 5 0' capstan:/rights rights-out
+modes '600 755 600 700' rights-out/secret rights-out/script rights-out/closed rights-out/deep
+cap chmod 640 /rights/secret
+syncs '0 5 0' rights capstan:/rights
+modes 640 /rights/secret
+
+# A job closes a result of the job before.
+save 1 results/model results/team
+chmod 664 results/team
+job() {
+    HOME=$work/home cap run --scratch scratch "$@"
+}
+mkdir home
+job --out results=/r "$capstan" chmod 600 /r/model
+modes '600 664' results/model results/team
+echo open >open
+job --out s3://bucket/results=/r "$capstan" put open /r/model
+job --out s3://bucket/results=/r "$capstan" chmod 600 /r/model
+cap sync s3://bucket/results capstan:/results
+modes 600 /results/model
+
 # --- an import replaces only what it has made --------------------------------------
 link_of() {
     rm -f link && cap cp -r "capstan:$1" link && readlink link

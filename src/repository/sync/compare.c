@@ -37,7 +37,6 @@
 
 #define SECOND ((int64_t)NS_PER_SEC)
 #define EARLY_COPY_NS (60 * SECOND) /* from a copy's last read to its name */
-#define TICK_NS (SECOND / 100)      /* by which a file system's times may lag */
 
 #define CHANGED "has changed since it was last synced"
 #define NEWER "is newer than its source, and is no copy of it"
@@ -84,6 +83,21 @@ bool compare_looks_same(const struct pass *pass, const struct item *item)
     return has_same_time(pass, item) &&
            item->entry.token == CAPSTAN_TOKEN_NONE &&
            item->there->entry.token == CAPSTAN_TOKEN_NONE;
+}
+
+bool compare_is_alike(const struct fs_entry *a, const struct fs_entry *b)
+{
+    return a->type == FS_FILE && b->type == FS_FILE && a->size == b->size &&
+           (fs_time_fits(a->mtime_ns, b->mtime_ns) ||
+            fs_time_fits(b->mtime_ns, a->mtime_ns));
+}
+
+bool compare_is_changed_since_copy(const struct sync *sync,
+                                   const struct item *item)
+{
+    return !sync->options.is_from_cluster && item->entry.type == FS_FILE &&
+           item->entry.ctime_ns >
+               item->there->entry.atime_ns - FILE_TIME_TICK_NS;
 }
 
 static int by_version(const void *a_p, const void *b_p)
@@ -150,9 +164,9 @@ static bool may_be_renamed(const struct pass *pass, const struct item *item,
         return has_twin ||
                renamed_ns(pass->source, item, top_ns) > to->mtime_ns + SECOND;
     if (sync->options.is_from_cluster)
-        return has_twin ||
-               renamed_ns(pass->source, item, top_ns) > to->ctime_ns + TICK_NS;
-    return from->ctime_ns > to->ctime_ns - TICK_NS ||
+        return has_twin || renamed_ns(pass->source, item, top_ns) >
+                               to->ctime_ns + FILE_TIME_TICK_NS;
+    return from->ctime_ns > to->ctime_ns - FILE_TIME_TICK_NS ||
            (has_twin && (pass->is_deleting || from->ctime_ns > to->atime_ns));
 }
 
@@ -451,7 +465,8 @@ static int record_agreement(struct comparison *c, bool is_racy)
         .outside = file_version_of(&c->outside),
         .token = c->inside.token,
         .has_crc = c->has_crc,
-        .crc = c->crc};
+        .crc = c->crc,
+        .stamp = c->is_export ? c->record.stamp : file_stamp_of(&c->outside)};
 
     return keep_record(c, &record) == 0 ? leave_unchanged(c->sync, c->item)
                                         : -1;

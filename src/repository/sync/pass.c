@@ -459,10 +459,14 @@ static void run(struct pass *pass, enum sync_extent extent)
     pass->is_failed |= delete_check(pass) != 0;
     if (extent == SYNC_CHECK)
         return;
+    if (!sync->options.is_from_cluster)
+        narrow_all(pass, NULL);
     if (extent == SYNC_ALL) {
         pass->is_failed |= compare_mark_renamed(pass) != 0;
         compare_read_first_sync(pass);
         pass_visit_all(pass);
+        if (sync->options.is_from_cluster)
+            narrow_all(pass, NULL);
     }
     if (sync->options.shares == 0 && !sync->options.is_dry)
         hidden_sweep(pass);

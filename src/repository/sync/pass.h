@@ -4,6 +4,7 @@
  *
  *     pass.c       matches the two listings, and makes directories
  *     compare.c    classifies a file: unchanged, to be copied, or in conflict
+ *     narrow.c     follows a change of a mode or ACL alone
  *     publish.c    copies the files, the small ones in batches
  *     hidden.c     hides new directories until they are whole
  *     transfer.c   records and counts what transfer/copy copies
@@ -108,6 +109,14 @@ int pass_fail_inside(struct worker *worker, const char *key, int code);
 /** True if the listings alone show that a file need not be copied. */
 bool compare_looks_same(const struct pass *pass, const struct item *item);
 
+/** True for two files of the same size and time. */
+bool compare_is_alike(const struct fs_entry *a, const struct fs_entry *b);
+
+/** True if a file outside has changed, if only in its attributes, since its copy in
+ *  the cluster was made. The copy's atime tells when that was. */
+bool compare_is_changed_since_copy(const struct sync *sync,
+                                   const struct item *item);
+
 /** Flag the source's files that may have been renamed over one of equal size
  *  and time. Call it once it is known what is deleted. @return 0 or -1. */
 int compare_mark_renamed(struct pass *pass);
@@ -125,6 +134,12 @@ pass_job_fn compare_item;
 /** Print and count a conflict. @return -1. */
 int compare_conflict(struct worker *worker, struct item *item,
                      const char *what);
+
+/** Take from the destination's unchanged items the rights that their sources have
+ *  lost. Call it before the comparison, which renews the records; but in an export
+ *  after it, since the comparison goes by the ctimes outside.
+ *  @param last  an earlier listing, whose changes are followed already; or NULL. */
+void narrow_all(struct pass *pass, const struct inventory *last);
 
 /** Hide a directory that is about to be made, unless it lies in a hidden one, or
  *  the pass hides none. @return 0 or -1. */
@@ -165,6 +180,10 @@ int transfer_record(struct worker *worker, struct transfer *transfer);
 
 /** Prepare a transfer for copy_batch_stage(), in place of transfer_stage(). */
 void transfer_join_batch(struct worker *worker, struct transfer *transfer);
+
+/** Read the rights of an item of `repo`. @return 0, or a code with its text. */
+int transfer_read_rights(struct fs *repo, const struct item *item,
+                         struct rights *rights_out);
 
 /** Make the copy of a directory, with its ACLs. @return 0 or -1. */
 int transfer_make_directory(struct worker *worker, const struct item *item,

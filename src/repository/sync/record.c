@@ -1,8 +1,8 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
  * A record is a line: its flags, then size, time and ETag of its three
- * versions, the change token, and the CRC32C if it is known. One that cannot be read counts as none; later
- * releases may add to its end.
+ * versions, the change token, the CRC32C if it is known, and "@" and the stamp. One
+ * that cannot be read counts as none; later releases may add to its end.
  *
  * The attribute user.capstan.sync.* is the same for all hosts and users, goes
  * with its file, and needs no place in a repository or a home directory. It costs
@@ -22,6 +22,7 @@
 #include "base/acl.h"
 #include "base/hash.h"
 #include "base/own_xattrs.h"
+#include "base/rng.h"
 
 #define RECORDS_MAX 8
 #define NAME_SIZE (sizeof(OWN_XATTR_SYNC) + 16)
@@ -34,6 +35,12 @@ struct file_version file_version_of(const struct fs_entry *entry)
 {
     return (struct file_version){entry->size, entry->mtime_ns,
                                  fs_etag_hash(entry->text)};
+}
+
+uint64_t file_stamp_of(const struct fs_entry *entry)
+{
+    return entry->ino != 0 ? rng_mix(entry->ino) ^ (uint64_t)entry->ctime_ns
+                           : 0;
 }
 
 bool file_time_is_racy(int64_t mtime_ns)
@@ -83,6 +90,8 @@ static bool decode(const char *text, struct sync_record *record)
     record->token = CAPSTAN_TOKEN_SEALED;
     record->has_crc =
         sscanf(text, "%" SCNx32 " %" SCNx32, &record->token, &record->crc) == 2;
+    text = strchr(text, '@');
+    record->stamp = text != NULL ? strtoull(text + 1, NULL, 16) : 0;
     return true;
 }
 
@@ -187,8 +196,11 @@ void record_encode(const char *path, const struct sync_record *record,
                     " %" PRIx32, record->token);
     text->crc = record->has_crc ? text->value + len + 1 : NULL;
     if (record->has_crc)
+        len += snprintf(text->value + len, sizeof(text->value) - (size_t)len,
+                        " %08" PRIx32, record->crc);
+    if (record->stamp != 0)
         snprintf(text->value + len, sizeof(text->value) - (size_t)len,
-                 " %08" PRIx32, record->crc);
+                 " @%" PRIx64, record->stamp);
     name_record(path, text->name);
 }
 

@@ -20,6 +20,8 @@
 
 /* FAT counts in steps of two seconds. */
 #define FILE_TIME_RACY_NS INT64_C(3000000000)
+#define FILE_TIME_TICK_NS                                                      \
+    INT64_C(10000000) /* by which a file's times may lag */
 
 struct file_version {
     uint64_t size;
@@ -40,7 +42,8 @@ struct sync_record {
     /* The change token of the cluster's file; CAPSTAN_TOKEN_SEALED if unknown. */
     uint32_t token;
     bool has_crc;
-    uint32_t crc; /* of the outside file */
+    uint32_t crc;   /* of the outside file */
+    uint64_t stamp; /* as file_stamp_of() the outside file; 0: not known */
 };
 
 struct record_marks {
@@ -61,7 +64,7 @@ int record_read(struct capstan_session *session, uint64_t ino, const char *path,
 /* A record as an extended attribute. */
 struct record_text {
     char name[64];
-    char value[224];
+    char value[240];
     char *crc; /* its eight digits in `value`; NULL: it has none */
 };
 
@@ -75,6 +78,9 @@ int record_write(struct capstan_session *session, uint64_t ino,
                  bool is_crowded);
 
 struct file_version file_version_of(const struct fs_entry *entry);
+
+/** Hash a file's inode number and ctime. @return 0 for an object of S3. */
+uint64_t file_stamp_of(const struct fs_entry *entry);
 
 /** True if a file with this mtime, in whole seconds, is so recent that it could
  *  change and keep that mtime. */

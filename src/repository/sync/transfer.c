@@ -48,6 +48,7 @@ static void fill_record(struct transfer *transfer)
     record->inside = record->outside;
     record->inside.etag = 0;
     record->token = transfer->copy.from.token;
+    record->stamp = record->is_export ? 0 : file_stamp_of(&item->entry);
     record->has_crc = item->known == 0 || item->committed->has_crc;
     record->crc = transfer->copy.crc;
     if (record->is_export && transfer->copy.there != NULL) {
@@ -93,8 +94,8 @@ static const char *target_key(const struct item *item)
     return item->target != NULL ? item->target : item->entry.key;
 }
 
-static int read_rights(struct fs *repo, const struct item *item,
-                       struct rights *rights)
+int transfer_read_rights(struct fs *repo, const struct item *item,
+                         struct rights *rights)
 {
     const struct fs_entry *entry = &item->entry;
     char path[PATH_MAX];
@@ -182,13 +183,14 @@ static int find_rights(struct worker *worker, const struct item *item,
             item->there->entry.type != FS_FILE)
             return 0;
         found->flags = CAPSTAN_RIGHTS_OWNER;
-        return read_rights(*failed_out = worker->to, item->there,
-                           &found->rights) == 0
+        return transfer_read_rights(*failed_out = worker->to, item->there,
+                                    &found->rights) == 0
                    ? 1
                    : -1;
     }
     found->flags = CAPSTAN_RIGHTS_FILLABLE;
-    if (read_rights(*failed_out = worker->from, item, &found->rights) != 0)
+    if (transfer_read_rights(*failed_out = worker->from, item,
+                             &found->rights) != 0)
         return -1;
     if (acls_exist(&found->rights.acls))
         return 1;

@@ -15,6 +15,7 @@
 #include <errno.h>
 #include <inttypes.h>
 #include <stdlib.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #include <capstan/map.h>
@@ -24,6 +25,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/rng.h"
+#include "base/umask.h"
 #include "transfer/fs/directory.h"
 
 #define WRITE_TRIES 100 /* while other exports are quicker */
@@ -378,8 +380,12 @@ static bool describe(const struct export *export, struct item *item,
     /* Staging in does not finish a file. */
     if (!is_found && (item->is_open || old->writer == committer->writer))
         new->state = state_of(item, old, true);
-    return new->writer != old->writer || new->mtime_ns != old->mtime_ns ||
-           new->state != old->state;
+    /* In S3, only the manifest has the mode. Staging in has applied the umask. */
+    if (!is_found && export->pass.sync->to->ops->is_flat &&
+        (old->mode & ~umask_read() & ~entry->mode & 077) != 0)
+        new->mode &= entry->mode | S_IRWXU;
+    return new->mode != old->mode || new->writer != old->writer ||
+           new->mtime_ns != old->mtime_ns || new->state != old->state;
 }
 
 static int add_change(struct export *export, struct item *item)
@@ -436,6 +442,8 @@ static int find_changes(struct export *export)
     if (compare_mark_renamed(pass) != 0)
         return -1;
     pass_visit_all(pass);
+    if (!is_found || !pass->sync->options.is_on_demand)
+        narrow_all(pass, &export->last->tree);
     pass_mark_needed(pass);
     for (struct item *item = items; item < behind; item++) {
         if (item->entry.type == FS_DIRECTORY)

@@ -17,6 +17,7 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "base/format.h"
 #include "base/mem.h"
 #include "transfer/fs/batch.h"
 #include "transfer/fs/directory.h"
@@ -174,7 +175,7 @@ static void describe(struct copier *copier, size_t index)
     if (copier->is_summing)
         fs_sum_chunk(&copy->crc, 0, from->bytes, from->length);
     if (copy->xattr_crc != NULL)
-        snprintf(copy->xattr_crc, 9, "%08" PRIx32, copy->crc);
+        memcpy(copy->xattr_crc, FORMATTED("%08" PRIx32, copy->crc), 8);
     if (copy->wanted_crc != NULL && copy->crc != *copy->wanted_crc)
         to->rc = -EAGAIN;
 }
