@@ -37,6 +37,15 @@ runs 0 "on a shared cluster; the repositories sent 0 B" --import data=/data --ou
 is_clean || fail "something is left: $(ls scratch .capstan)"
 echo "ok: tasks fetch once"
 
+mkdir -p set/old set/void
+echo kept >set/kept && echo gone >set/old/gone && echo edited >set/edited
+runs 0 "" --import set=/set true
+capstan mkdir /set/mine && capstan put task /set/edited && capstan put task /set/own || fail "a user's files"
+rm -r set/old set/void set/edited
+runs 0 "" --import set=/set true
+[ "$(capstan ls /set | xargs)" = "edited kept mine own" ] || fail "the import has $(capstan ls /set)"
+echo "ok: files that have left a repository"
+
 runs 125 "has used it for $work/out1" --out out2=/run/1 touch started
 runs 125 "has used it for $work/data" --import in=/data touch started
 runs 2 "the job's own" --targets 2 touch started

@@ -130,7 +130,7 @@ static int import_path(const struct run *run, const struct run_path *path)
 
     add(&words, "--no-mover");
     /* A shared cluster may still have files that have left the directory. */
-    if (path->typed != NULL && run_is_guest(run))
+    if (run_is_guest(run))
         add(&words, "--delete");
     add(&words, path->repository);
     add(&words, tool_remote(path->inside));

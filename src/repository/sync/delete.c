@@ -42,7 +42,7 @@ static int may_delete(struct sync *sync, const struct item *there)
 {
     if (there->state != ITEM_DUE)
         return 0;
-    return sync->import == NULL || is_directory(there)
+    return sync->import == NULL || (is_directory(there) && !there->is_empty)
                ? 1
                : sync->import->may_delete(sync, there);
 }
@@ -57,8 +57,7 @@ static bool is_unselected(const struct pass *pass, size_t index)
     if (item->state == ITEM_DUE &&
         patterns_spare(patterns, item->entry.key, is_directory(item)))
         return true;
-    return patterns->has_include && is_directory(item) &&
-           (index + 1 == pass->there.count || item[1].parent != index);
+    return patterns->has_include && is_directory(item) && item->is_empty;
 }
 
 /* Mark the items that must stay, such as files that an import did not make, and

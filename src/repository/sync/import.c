@@ -6,7 +6,7 @@
  *
  * A symbolic link has no origin and no extended attributes. One that an import
  * has made is known by its atime, which reading does not change: see
- * link_stamp(). A new directory of an archive has an attribute until it gets its
+ * link_stamp(). So is an empty directory. A new directory of an archive has an attribute until it gets its
  * mode and time, so that no other directory is changed.
  */
 #include "repository/sync/import.h"
@@ -327,10 +327,10 @@ static int mark_directory(struct import *import, struct arrival *file)
     uint64_t ino;
     int rc;
 
-    if (import->tree.nmanifests == 0)
-        return 0;
     tool_path(path, "%s/%s", file->to->top, file->item->entry.key);
-    if ((rc = capstan_resolve(file->session, path, 0, &ino)) == 0)
+    if (import->tree.nmanifests == 0)
+        rc = file->item->is_empty ? stamp_link(file, path) : 0;
+    else if ((rc = capstan_resolve(file->session, path, 0, &ino)) == 0)
         rc = capstan_xattr_set(file->session, ino, UNFINISHED, "", 0, 0);
     return rc == 0 ? 0 : fail(&import->sync, file, rc);
 }
@@ -395,7 +395,8 @@ static int may_delete(struct sync *sync, const struct item *there)
     int rc;
 
     if (there->entry.type != FS_FILE)
-        return 0;
+        return there->entry.type == FS_DIRECTORY &&
+               there->entry.atime_ns == link_stamp(&there->entry);
     rc = capstan_tier_stat(sync->session, there->entry.ino, &st);
     if (rc == -EACCES || rc == -ENOENT || rc == -ESTALE ||
         (rc == 0 && !st.has_origin))

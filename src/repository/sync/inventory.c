@@ -168,6 +168,9 @@ static void find_parents(struct inventory *all)
         while (parent < all->count && !is_below(item, &all->items[parent]))
             parent = all->items[parent].parent;
         item->parent = parent;
+        item->is_empty = true;
+        if (parent < all->count)
+            all->items[parent].is_empty = false;
         if (item->entry.type == FS_DIRECTORY)
             parent = i;
     }

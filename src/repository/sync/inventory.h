@@ -53,6 +53,7 @@ struct item {
     struct fs_entry entry; /* owns key and text */
     enum item_state state;
     size_t parent; /* its directory's index; the inventory's count: the top */
+    bool is_empty; /* no item lies below it */
 
     /* Of a source, during a pass: */
     const struct item *there; /* the destination's, if both or neither are

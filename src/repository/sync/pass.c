@@ -286,14 +286,13 @@ void pass_mark_needed(struct pass *pass)
         source->items[i].is_needed = false;
     for (size_t i = source->count; i-- > 0;) {
         struct item *item = &source->items[i];
-        bool is_empty = i + 1 == source->count || item[1].parent != i;
 
         if (item->entry.type != FS_DIRECTORY)
             item->is_needed = item->state == ITEM_DUE ||
                               item->state == ITEM_COPY ||
                               item->state == ITEM_DONE ||
                               !pass->sync->options.is_from_cluster;
-        else if (is_empty)
+        else if (item->is_empty)
             item->is_needed = !pass->sync->options.patterns.has_include;
         if (item->is_needed && item->parent < source->count)
             source->items[item->parent].is_needed = true;

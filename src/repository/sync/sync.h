@@ -95,7 +95,7 @@ struct sync_importer {
     int (*make)(struct sync *sync, struct capstan_session *session,
                 struct fs *to, const struct item *item,
                 const struct sync_rights *rights);
-    /** Decide whether --delete may remove this file of the destination.
+    /** Decide whether --delete may remove this file or empty directory.
      *  @return 1 (yes), 0 or -1. */
     int (*may_delete)(struct sync *sync, const struct item *there);
 };
