@@ -68,34 +68,33 @@ static int begin(const struct place *place, const char *name,
 }
 
 /* A dataset on this machine needs no cluster. The user's is asked if there is one,
- * and only when a file is at stake. */
-static struct capstan_session *open_cluster(const struct place *place,
-                                            const char *path)
+ * and only when a file is at stake. It must answer if it has imported from here. */
+static void ask_cluster(const struct place *place, const char *path,
+                        struct origin_guard *guard)
 {
     struct tool_place cluster = *place->cluster;
-    struct capstan_session *session = NULL;
     char file[PATH_MAX];
 
     tool_cluster_file(&cluster, file);
+    if (access(path, F_OK) != 0 || access(file, R_OK) != 0)
+        return;
     if (cluster.timeout_sec == 0)
         cluster.timeout_sec = ASKING_SEC;
-    if (access(path, F_OK) == 0 && access(file, R_OK) == 0)
-        tool_session_open(&cluster, &session);
-    return session;
+    tool_session_open(&cluster, &guard->session);
+    guard->is_optional = !origins_had_mover(file, path);
+    if (guard->session != NULL || !guard->is_optional)
+        guard->index = place->origins;
 }
 
 /* A file in the cluster is an origin only through a mount. */
 static void guard_begin(const struct place *place, const char *path,
                         struct origin_guard *guard)
 {
-    *guard = (struct origin_guard){.is_lenient = place->session == NULL};
-    if (place->origins == NULL)
-        return;
-    if (place->session == NULL)
-        guard->session = open_cluster(place, path);
+    *guard = (struct origin_guard){.session = place->session,
+                                   .is_lenient = place->session == NULL};
+    if (place->origins != NULL && place->session == NULL)
+        ask_cluster(place, path, guard);
     else if (origins_may_be_in_cluster())
-        guard->session = place->session;
-    if (guard->session != NULL)
         guard->index = place->origins;
 }
 

@@ -156,5 +156,11 @@ cap pack --shards 1 --format raw run packed
 for name in index shard-000000; do reads /packed/$name packed-copy/$name; done
 cap fsck >/dev/null
 cap down --root "$root"
-refuses 0 'none is fetched first' pack --timeout 1 --shards 1 --format raw first-copy packed
-diff -r packed packed-copy || fail "pack needs a cluster"
+cp -r packed unimported
+refuses 0 'none is fetched first' pack --timeout 1 --shards 1 --format raw first-copy unimported
+diff -r unimported packed-copy || fail "pack needs a cluster"
+cp -r packed packed-before
+refuses 1 'remove it first' pack --timeout 1 --shards 1 --format raw first-copy packed
+diff -r packed packed-before || fail "pack has replaced what may be an origin"
+rm -r packed
+cap pack --timeout 1 --shards 1 --format raw first-copy packed

@@ -170,3 +170,30 @@ if python3 -c 'import os; os.setxattr("reserved/file", "user.capstan.x", b"1")' 
 else
     echo "left out: reserved attributes"
 fi
+
+# --- a silent target may have the imports of a file ---------------------------------
+for dir in 1 2 3 4 5 6 7 8; do
+    cap mkdir /origins-$dir
+    for name in 1 2; do echo $name >mnt/origins-$dir/$name; done
+done
+sync mnt/origins-*/* mnt
+kill -9 "$(server_pid s2)"
+for dir in origins-1 origins-2 origins-3 origins-4 origins-5 origins-6 origins-7 origins-8; do
+    # shellcheck disable=SC2046 # names of files
+    set -- $(for name in 1 2; do
+        "$capstan" stat --timeout 1 /$dir/$name >/dev/null 2>&1 && echo $name || break
+    done)
+    [ $# -lt 2 ] || break
+done
+[ $# -ge 2 ] || fail "each file needs both servers"
+cap up --root "$root"
+cap import mnt/$dir /imported
+kill -9 "$(server_pid s2)"
+says 1 'start its servers' rm --timeout 1 "/$dir/$1"
+says 1 'remove it first through a mount' mv --timeout 1 "/$dir/$1" /$dir/renamed
+timeout 60 rm "mnt/$dir/$2" || fail "the remedy for a file that was not imported"
+cap up --root "$root"
+cap rm "/$dir/$1"
+[ "$(cap get "/imported/$1" -)" = "$1" ] || fail "the import has lost its bytes"
+cap mover --stop mnt/$dir
+echo "ok: origins"

@@ -17,6 +17,7 @@
 
 #include <dirent.h>
 #include <errno.h>
+#include <glob.h>
 #include <inttypes.h>
 #include <limits.h>
 #include <stdio.h>
@@ -24,11 +25,14 @@
 #include <string.h>
 #include <sys/stat.h>
 #include <sys/vfs.h>
+#include <unistd.h>
 
 #include <capstan/error.h>
 #include <capstan/tier.h>
 
 #include "base/array.h"
+#include "base/crc32c.h"
+#include "base/format.h"
 #include "base/hash.h"
 #include "base/linux.h"
 #include "base/mem.h"
@@ -173,20 +177,23 @@ static void list_files(struct origin_guard *guard)
 {
     struct origin_index *index = guard->index;
 
-    if (!index->is_listed) {
+    if (guard->session == NULL) {
+        index->is_listed = true;
+        index->rc = -ENOTCONN;
+    } else if (!index->is_listed) {
         index->is_listed = true;
         index->rc = capstan_tier_list(guard->session, NULL, add_file, index);
         ARRAY_SORT(index->files, index->count, by_size_and_name);
     }
 }
 
-/* Return the index's error; a lenient guard warns once and gets 0. The caller
+/* Return the index's error; an optional guard warns once and gets 0. The caller
  * holds the lock. */
 static int index_error(const struct origin_guard *guard)
 {
     struct origin_index *index = guard->index;
 
-    if (index->rc == 0 || !guard->is_lenient || tool_interrupted())
+    if (index->rc == 0 || !guard->is_optional || tool_interrupted())
         return index->rc;
     if (!index->has_warned)
         tool_error("warning",
@@ -286,6 +293,32 @@ bool origins_may_be_in_cluster(void)
     return mountinfo_has_type(MOUNTINFO_CAPSTAN);
 }
 
+/* agents/mover/background.c names the logs, and leaves them when the movers end. */
+bool origins_had_mover(const char *cluster_file, const char *path)
+{
+    char root[PATH_MAX], real[PATH_MAX];
+    const char *home = getenv("HOME");
+    bool had_mover = false;
+
+    if (realpath(cluster_file, root) == NULL || realpath(path, real) == NULL)
+        return false;
+    *strrchr(root, '/') = '\0';
+    for (const char *end = real;
+         !had_mover && (end = strchr(end + 1, '/')) != NULL;) {
+        uint32_t name = crc32c(0, real, (size_t)(end - real));
+        glob_t found;
+
+        had_mover =
+            glob(FORMATTED("%s/.capstan/movers/*/mover-%08" PRIx32 ".log",
+                           home != NULL ? home : "", name),
+                 0, NULL, &found) == 0 ||
+            access(FORMATTED("%s/mover-%08" PRIx32 ".log", root, name), F_OK) ==
+                0;
+        globfree(&found);
+    }
+    return had_mover;
+}
+
 bool origins_may_exist(struct origin_guard *guard)
 {
     bool may_exist;
@@ -311,7 +344,7 @@ bool origins_may_be_mounted(struct origin_guard *guard)
 {
     const struct origin_index *all = guard->index;
     struct origin_index seen = ORIGIN_INDEX_INIT;
-    bool is_mounted = false;
+    bool is_mounted = all->rc != 0;
 
     for (size_t i = 0; i < all->count && !is_mounted; i++) {
         struct capstan_tier_stat st;
@@ -349,7 +382,8 @@ bool origins_are_absent(struct origin_guard *guard,
 {
     struct origin_guard own = {.index = guard->index,
                                .session = guard->session,
-                               .is_lenient = guard->is_lenient};
+                               .is_lenient = guard->is_lenient,
+                               .is_optional = guard->is_optional};
     bool are_absent = find_dependents(&own, victim) == 0 && own.count == 0;
 
     free(own.pins);
@@ -365,8 +399,10 @@ int origins_hold(struct origin_guard *guard, const struct origin_victim *victim)
     if (rc != 0)
         snprintf(guard->cause, sizeof(guard->cause),
                  "kept, for the cluster does not tell whether its files need "
-                 "it: %s; if it was not imported, remove it first",
-                 strerror(capstan_errno(rc)));
+                 "it: %s; start its servers, or if it was not imported, remove "
+                 "it first%s",
+                 strerror(capstan_errno(rc)),
+                 victim->is_in_cluster ? " through a mount" : "");
     while (rc == 0 && held < guard->count) {
         struct origin_pin *pin = &guard->pins[held++];
 

@@ -36,11 +36,13 @@ void origin_index_fini(struct origin_index *index);
 
 /* The caller sets the fields above `pins`, and zeroes the rest. */
 struct origin_guard {
-    struct origin_index *index; /* NULL: nothing is guarded */
-    struct capstan_session *session;
+    struct origin_index *index;      /* NULL: nothing is guarded */
+    struct capstan_session *session; /* NULL: none could be opened */
     /* Only known dependents count, not those of repositories that this host
-     * does not see. If the cluster cannot be asked, that is only a warning. */
+     * does not see. */
     bool is_lenient;
+    bool
+        is_optional; /* if the cluster cannot be asked, that is only a warning */
     /* Not NULL: victims lie there, and are held (held.h) for files with soft seals. */
     struct fs *repo;
     uint64_t writer;
@@ -65,6 +67,10 @@ struct origin_victim origin_victim_of(const char *path, bool is_in_cluster,
 /** True if this host has a mount of a cluster. Only through a mount can a file
  *  in the cluster be an origin. */
 bool origins_may_be_in_cluster(void);
+
+/** True if this host has ever run the cluster's mover for a directory above a local
+ *  file, as each import does. That needs no server. */
+bool origins_had_mover(const char *cluster_file, const char *path);
 
 /** True if the user has files with an origin, or the listing has failed. */
 bool origins_may_exist(struct origin_guard *guard);

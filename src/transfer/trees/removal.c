@@ -343,7 +343,7 @@ int removal_start(const struct removal_options *opts,
     }
     removal->opts = opts;
     removal->origins = ORIGIN_INDEX_INIT;
-    /* To remove a file is the remedy for a copy that the guard has refused. */
+    /* To remove a file is the remedy for a copy that an unseen repository has stopped. */
     removal->guard =
         (struct origin_guard){.session = removal->session, .is_lenient = true};
     if (opts->is_guarded && origins_may_be_in_cluster())
