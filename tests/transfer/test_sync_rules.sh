@@ -183,6 +183,34 @@ before=$(counter bytes_sent)
 syncs '0 1 0' capstan:/current current
 [ "$(counter bytes_sent)" = "$before" ] || fail "an unchanged file was read again"
 
+# The same into the cluster, with directories that are older than the copy; and with
+# directories that have changed after their rename.
+for text in one two six ten; do
+    mkdir -p in-$text/deep
+    echo $text | tee in-$text/deep/1 >in-$text/deep/2
+    touch -d @1000000000.5 in-$text/deep/?
+done
+cap cp -rp in-six capstan:/in-six
+sleep 0.05
+mv in-one in
+syncs '2 0 0' in capstan:/in
+syncs '2 0 0' capstan:/in in-out
+rm -r in && mv in-two in && echo >in/new
+syncs '1 0 0' --exclude 2 --exclude new in capstan:/in
+syncs '2 1 0' in capstan:/in
+holds 'two two' /in/deep/1 /in/deep/2
+ln -s in-ten in-link
+syncs '2 0 0' in-link capstan:/in
+before=$(counter bytes_sent)
+echo >in-ten/deep/3
+syncs '1 2 0' in-link capstan:/in
+[ "$(counter bytes_sent)" = "$before" ] || fail "a new file has had its neighbours read"
+cap rm -r /in
+cap mv /in-six /in
+cap put labels/1 /in/new
+syncs '3 0 0' capstan:/in in-out
+has_text six in-out/deep/2 || fail "the export has the old directory's file"
+
 # The source of an imported file that is in the cluster already
 imports '4 0 0' labels /fetched-labels
 holds 'ten ten' /fetched-labels/1 /fetched-labels/2

@@ -17,7 +17,7 @@
  * Times in whole seconds prove nothing for a file that was copied in its first
  * seconds. Then the bytes are compared, with the other side or the record's checksum.
  * They are also compared if a file may have been renamed over one of the
- * same size and time. A write in the cluster may leave the time as it was, so a
+ * same size and time, unless its record knows its inode. A write in the cluster may leave the time as it was, so a
  * file with a change token is unchanged only if its record has that token.
  */
 #include <errno.h>
@@ -80,7 +80,8 @@ static bool has_same_time(const struct pass *pass, const struct item *item)
 
 bool compare_looks_same(const struct pass *pass, const struct item *item)
 {
-    return has_same_time(pass, item) &&
+    return has_same_time(pass, item) && !item->may_be_moved &&
+           !compare_is_changed_since_copy(pass->sync, item) &&
            item->entry.token == CAPSTAN_TOKEN_NONE &&
            item->there->entry.token == CAPSTAN_TOKEN_NONE;
 }
@@ -109,10 +110,11 @@ static int by_version(const void *a_p, const void *b_p)
     return (a->mtime_ns > b->mtime_ns) - (a->mtime_ns < b->mtime_ns);
 }
 
-/* When an export's top may last have become another directory: by a rename, or
+/* When the source's top may last have become another directory: by a rename, or
  * as a symbolic link that was replaced. A rename sets a directory's ctime
- * alone, while a change of its names sets its mtime too. */
-static int64_t top_renamed_ns(const struct fs *from)
+ * alone, while a change of its names sets its mtime too.
+ * @param is_any  count those changes too: they may have followed a rename. */
+static int64_t top_renamed_ns(const struct fs *from, bool is_any)
 {
     const struct side side = {from->session};
     struct capstan_stat st;
@@ -124,19 +126,19 @@ static int64_t top_renamed_ns(const struct fs *from)
         link_ns = st.ctime_ns;
         side_stat(&side, from->top, true, &st);
     }
-    return MAX(link_ns, st.ctime_ns != st.mtime_ns ? st.ctime_ns : 0);
+    return MAX(link_ns, is_any || st.ctime_ns != st.mtime_ns ? st.ctime_ns : 0);
 }
 
 /* When a file may last have got its key: by its own rename, or by that of a
  * directory above it. */
 static int64_t renamed_ns(const struct inventory *source,
-                          const struct item *item, int64_t top_ns)
+                          const struct item *item, int64_t top_ns, bool is_any)
 {
     int64_t latest_ns = MAX(top_ns, item->entry.ctime_ns);
 
     while (item->parent < source->count) {
         item = &source->items[item->parent];
-        if (item->entry.ctime_ns != item->entry.mtime_ns)
+        if (is_any || item->entry.ctime_ns != item->entry.mtime_ns)
             latest_ns = MAX(latest_ns, item->entry.ctime_ns);
     }
     return latest_ns;
@@ -149,7 +151,7 @@ static int64_t renamed_ns(const struct inventory *source,
  * Clocks may differ, so either sign counts, as far as it does not make every
  * later sync read the file: a comparison renews the ctime of the cluster's
  * file, and an export has its record. Only an export heeds the directories
- * above: outside, each `rsync -a` that adds a file would have all below be read.
+ * above here; see mark_moved().
  *
  * @param has_twin  only the destination has a file of this size and time.
  * @param top_ns  as top_renamed_ns().
@@ -161,20 +163,82 @@ static bool may_be_renamed(const struct pass *pass, const struct item *item,
     const struct sync *sync = pass->sync;
 
     if (sync->to->ops->is_flat) /* its time is that of the upload */
-        return has_twin ||
-               renamed_ns(pass->source, item, top_ns) > to->mtime_ns + SECOND;
+        return has_twin || renamed_ns(pass->source, item, top_ns, false) >
+                               to->mtime_ns + SECOND;
     if (sync->options.is_from_cluster)
-        return has_twin || renamed_ns(pass->source, item, top_ns) >
+        return has_twin || renamed_ns(pass->source, item, top_ns, false) >
                                to->ctime_ns + FILE_TIME_TICK_NS;
     return from->ctime_ns > to->ctime_ns - FILE_TIME_TICK_NS ||
            (has_twin && (pass->is_deleting || from->ctime_ns > to->atime_ns));
+}
+
+static const struct fs_entry *inside_of(const struct sync *sync,
+                                        const struct item *item)
+{
+    return sync->options.is_from_cluster ? &item->entry : &item->there->entry;
+}
+
+static bool takes_records(const struct fs_entry *inside)
+{
+    return inside->uid == geteuid() && (inside->mode & S_IWUSR) != 0;
+}
+
+/* True unless a file shows that its directory is the one that was synced. A file with
+ * several names may lie in both. */
+static bool may_be_moved(const struct pass *pass, const struct item *item,
+                         int64_t top_ns)
+{
+    const struct sync *sync = pass->sync;
+    const struct fs_entry *inside = inside_of(sync, item);
+    bool is_export = sync->options.is_from_cluster;
+    struct record_marks marks;
+    struct sync_record record;
+    char path[PASS_PATH_MAX];
+
+    pass_outside_path(pass, item->entry.key, path);
+    if (record_read(sync->session, inside->ino, path, &record, &marks) != 0)
+        return true;
+    if (marks.has_record && (is_export || record.stamp != 0))
+        return item->entry.nlink > 1 ||
+               (!is_export && record.stamp != file_stamp_of(&item->entry));
+    return takes_records(inside) &&
+           ((marks.has_others && !marks.has_record) ||
+            renamed_ns(pass->source, item, top_ns, true) >
+                item->there->entry.ctime_ns - FILE_TIME_TICK_NS);
+}
+
+/* Flag the files whose directory may have taken another's place. To read every record
+ * would be slow, so each directory's oldest decides: a killed sync has not renewed it. */
+static int mark_moved(struct pass *pass)
+{
+    const struct inventory *source = pass->source;
+    struct item **oldest = mem_calloc(source->count + 1, sizeof(struct item *)),
+                *behind = source->items + source->count;
+    int64_t top_ns = top_renamed_ns(pass->sync->from, true);
+
+    if (oldest == NULL)
+        return tool_fail_memory("sync");
+    for (struct item *item = source->items; item < behind; item++)
+        if (item->state == ITEM_DUE && item->there != NULL &&
+            compare_is_alike(&item->entry, &item->there->entry) &&
+            (oldest[item->parent] == NULL ||
+             inside_of(pass->sync, item)->ctime_ns <
+                 inside_of(pass->sync, oldest[item->parent])->ctime_ns))
+            oldest[item->parent] = item;
+    for (size_t i = 0; i <= source->count && !tool_interrupted(); i++)
+        if (oldest[i] != NULL && !may_be_moved(pass, oldest[i], top_ns))
+            oldest[i] = NULL;
+    for (struct item *item = source->items; item < behind; item++)
+        item->may_be_moved = oldest[item->parent] != NULL;
+    free(oldest);
+    return 0;
 }
 
 int compare_mark_renamed(struct pass *pass)
 {
     const struct fs *from = pass->sync->from;
     int64_t top_ns = from->session != NULL && pass->there.count > 0
-                         ? top_renamed_ns(from)
+                         ? top_renamed_ns(from, false)
                          : 0;
     struct file_version *left = NULL;
     size_t count = 0, room = 0;
@@ -203,7 +267,10 @@ int compare_mark_renamed(struct pass *pass)
             top_ns);
     }
     free(left);
-    return 0;
+    return pass->there.count == 0 || from->ops->is_flat ||
+                   pass->sync->import != NULL
+               ? 0
+               : mark_moved(pass);
 }
 
 static bool is_inward_copy(const struct sync *sync)
@@ -599,7 +666,7 @@ static bool has_come_since(const struct comparison *c)
     int64_t first_ns = c->worker->pass->first_sync_ns;
 
     return first_ns != 0 && c->marks.is_read && c->inside.ctime_ns > first_ns &&
-           c->inside.uid == geteuid() && (c->inside.mode & S_IWUSR) != 0;
+           takes_records(&c->inside);
 }
 
 /* Decide between copy, skip and conflict for two files that differ. */
@@ -760,6 +827,10 @@ static int compare_files(struct comparison *c)
     bool may_be_written = rc == 0 && c->marks.has_record &&
                           heed_token(&c->record, c->inside.token, c->is_export);
 
+    c->item->may_be_renamed |=
+        !c->is_export && c->marks.has_record && c->record.stamp != 0
+            ? c->record.stamp != file_stamp_of(&c->outside)
+            : c->item->may_be_moved && takes_records(&c->inside);
     if (rc == 0 && !may_be_written && !is_outside_as_before(c) &&
         has_same_time(c->worker->pass, c->item))
         return leave_unchanged(c->sync, c->item);

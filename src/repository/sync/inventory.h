@@ -71,6 +71,7 @@ struct item {
     bool has_gap;        /* a directory: a name in it cannot be read */
     bool is_needed;      /* a directory that is to be made */
     bool may_be_renamed; /* over a file of its size and time */
+    bool may_be_moved;   /* with its directory; only its record can tell */
 
     /* Of a cut (repository/watch): */
     struct item_history history;

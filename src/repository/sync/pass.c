@@ -221,7 +221,7 @@ static void match(struct pass *pass, struct item *item)
     item->there = there;
     item->obstacle = inventory_find_kind(&pass->there, key, !is_directory);
     item->loss = NULL;
-    item->may_be_renamed = false;
+    item->may_be_renamed = item->may_be_moved = false;
     if (there != NULL && !is_second(pass, item))
         there->state = ITEM_DONE;
     if (fs_is_temporary(key))

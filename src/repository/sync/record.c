@@ -145,6 +145,7 @@ int record_read(struct capstan_session *session, uint64_t ino, const char *path,
         else
             others += is_record(name);
     }
+    marks->has_others = others > 0;
     marks->is_crowded = others >= RECORDS_MAX;
     marks->is_killed = marks->is_open &&
                        capstan_xattr_get(session, ino, OWN_XATTR_WRITING, value,

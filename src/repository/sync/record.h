@@ -49,6 +49,7 @@ struct sync_record {
 struct record_marks {
     bool is_read; /* false: the file has gone, or may not be read */
     bool has_record;
+    bool has_others; /* records for other paths */
     bool is_open;    /* a program rewrites the file */
     bool is_killed;  /* and a signal has ended that program */
     bool is_crowded; /* one more record would be too many */
