@@ -134,6 +134,13 @@ for copy in "$mnt/changed" "$local/back"; do
         fail "$copy has kept rights"
 done
 
+# A colleague's edit has no record, since the editor has renamed it into place.
+echo edited >"$mnt/changed/next"
+chown 1001 "$mnt/changed/next"
+touch -d 2001-01-01 "$mnt/changed/next"
+mv "$mnt/changed/next" "$mnt/changed/plain"
+says 1 'plain: conflict' sync changed capstan:/changed
+
 # Files without an ACL inherit the destination's own default ACL, as any new file does.
 cap sync files capstan:/in/synced
 getfacl -pn "$mnt/in/synced/plain" | grep -q '^user:1004' || fail "sync inherits nothing"

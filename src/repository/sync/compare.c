@@ -660,13 +660,13 @@ static int replace_recorded(struct comparison *c)
     return rc == 0 ? copy(c->item, NULL) : sync_fail(c->sync, repo);
 }
 
-/* True if the cluster's file lacks a record, although any sync would have left one. */
+/* True if the cluster's file lacks a record, although its owner's sync would have left one. */
 static bool has_come_since(const struct comparison *c)
 {
     int64_t first_ns = c->worker->pass->first_sync_ns;
 
     return first_ns != 0 && c->marks.is_read && c->inside.ctime_ns > first_ns &&
-           takes_records(&c->inside);
+           (c->inside.mode & S_IWUSR) != 0;
 }
 
 /* Decide between copy, skip and conflict for two files that differ. */
