@@ -134,6 +134,20 @@ for copy in "$mnt/changed" "$local/back"; do
         fail "$copy has kept rights"
 done
 
+# A job takes rights from an earlier result, of which it has read only a part.
+mkdir results "$work/home"
+head -c 40M /dev/urandom | tee results/by-acl results/by-mode >result
+touch -d 2001-01-01 results/*
+HOME=$work/home "$capstan" run --scratch "$work/scratch" --mount m --out results=/r sh -ec "
+    cmp -n 1 m/r/by-acl m/r/by-mode
+    setfacl -m u:1001:- m/r/by-acl
+    chmod 600 m/r/by-mode
+    '$capstan' commit /r
+    timeout 100 sh -c 'until getfacl -n results/by-acl | grep -q 1001:--- &&
+        stat -c %a results/by-mode | grep -q 600; do sleep 0.1; done'
+    cmp result m/r/by-acl
+    cmp result m/r/by-mode" || fail "the job"
+
 # A colleague's edit has no record, since the editor has renamed it into place.
 echo edited >"$mnt/changed/next"
 chown 1001 "$mnt/changed/next"

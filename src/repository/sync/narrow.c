@@ -38,16 +38,14 @@ static bool may_be_copy_of(const struct rights *copy, struct rights original,
     return rights_are_within(&original, copy);
 }
 
-/* Limit `rights` to the source's. A source without an ACL leaves a copy the ACL and
- * group that its directory hands down. */
-static void limit(struct rights *rights, struct rights source, bool is_copy,
-                  const struct heritage *heritage)
+/* Limit `rights` to the source's.
+ * @param takes_acl  else only the mode changes. */
+static void limit(struct rights *rights, struct rights source, bool takes_acl,
+                  bool is_copy)
 {
     struct acl *acl = &rights->acls.of[ACL_KIND_ACCESS];
 
-    if (source.acls.of[ACL_KIND_ACCESS].count > 0
-            ? is_copy || acl->count > 0
-            : is_copy && !heritage->has_default_acl && !heritage->is_set_gid) {
+    if (takes_acl) {
         rights_move(&source, rights->uid, rights->gid);
         *acl = source.acls.of[ACL_KIND_ACCESS];
     }
@@ -63,13 +61,16 @@ static int give(struct worker *worker, const struct fs_entry *there,
 {
     const struct side side = {worker->to->session};
     struct sync *sync = worker->pass->sync;
+    struct copier fetcher = {.to = worker->to, .guard = worker->copier.guard};
     char path[PATH_MAX];
     int rc;
 
-    /* A mover takes a new ctime without a new mode for a sign of new bytes. */
+    /* A mover takes a new ctime without a new mode for a sign of new bytes. A held
+     * link would share that ctime, so absent files must really be fetched. */
+    fetcher.guard.repo = NULL;
     if (fs_path(worker->to, there->key, path) != 0 ||
         (rights->mode == there->mode &&
-         copy_fetch_dependents(&worker->copier, there) != 0))
+         copy_fetch_dependents(&fetcher, there) != 0))
         return sync_fail(sync, worker->to);
     rc = acls_give(rights,
                    &(struct side_target){side.session, path, -1, 0, NULL}, 0);
@@ -93,8 +94,9 @@ static int narrow(struct worker *worker, void *job)
     struct sync_record record;
     struct heritage heritage;
     char path[PASS_PATH_MAX];
-    bool is_export, is_copy;
+    bool is_export, is_copy, has_acl, takes_acl;
     struct sync *sync;
+    struct fs *side;
     int rc;
 
     if (worker == NULL)
@@ -117,12 +119,19 @@ static int narrow(struct worker *worker, void *job)
             : !is_changed_later(sync, item))
         return 0;
     is_copy = marks.has_record && record.is_export == is_export;
-    if (acls_find_heritage(worker->to, from->key, &heritage) != 0)
-        return sync_fail(sync, worker->to);
+    has_acl = source.acls.of[ACL_KIND_ACCESS].count > 0;
+    side = has_acl ? worker->from : worker->to;
+    if (acls_find_heritage(side, from->key, &heritage) != 0)
+        return sync_fail(sync, side);
     if (!is_copy && may_be_copy_of(&source, old, heritage.umask))
         return 0;
+    /* An ACL or group that a directory hands down to a copy is no change either. */
+    takes_acl =
+        has_acl ? is_copy || !heritage.has_default_acl ||
+                      old.acls.of[ACL_KIND_ACCESS].count > 0
+                : is_copy && !heritage.has_default_acl && !heritage.is_set_gid;
     new = old;
-    limit(&new, source, is_copy, &heritage);
+    limit(&new, source, takes_acl, is_copy);
     return new.mode == old.mode &&
                    rights_same_acl(&new.acls.of[ACL_KIND_ACCESS],
                                    &old.acls.of[ACL_KIND_ACCESS])
