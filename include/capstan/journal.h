@@ -3,7 +3,9 @@
  * Lets another process go on after a mount's daemon has died, with each change made once.
  *
  * A *journal* lies in memory that outlives the process. It has a session's identity,
- * and the change of names or the append that is under way.
+ * and the change that is under way. A write, a truncation or a change of attributes is
+ * simply done again, and the session omits the parts that have taken effect. The writes of
+ * one operation must go to one file, at ascending offsets.
  *
  *     capstan_journal_open(options, journal, &session);
  *     capstan_journal_begin(journal);               before each operation
@@ -47,6 +49,9 @@ int capstan_journal_open(const struct capstan_options *options,
 
 /** Forget the last operation. */
 void capstan_journal_begin(struct capstan_journal *journal);
+
+/** While this is set, the session's writes are no part of the operation. */
+void capstan_journal_pause(struct capstan_session *session, bool is_paused);
 
 /**
  * Send an unanswered change once more, under its old number, and record its result.

@@ -175,6 +175,7 @@ struct capstan_session {
     } synced_write;
     bool (*is_stopped)(void);         /* ends such a wait; may be NULL */
     struct cli_journal *journal;      /* or NULL: session/journal.h */
+    bool is_journal_paused;           /* capstan_journal_pause() */
     bool is_resumed;                  /* an earlier process had that journal */
     uint64_t next_lock;               /* and of claims */
     uint64_t started;                 /* calls so far */

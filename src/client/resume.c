@@ -3,7 +3,8 @@
  * The happy path: a change is recorded with its number before it leaves, and its result
  * before any later request, which would let the server forget the reply. A successor
  * sends an unanswered change again as the same client, so the server's reply cache
- * answers it.
+ * answers it. For a step, the successor sends a request that any server refuses: a success
+ * is then the reply to the step, and after a refusal the step can no longer be made.
  *
  * Possible failure modes are: that server is silent (the result stays unknown, as after
  * any timeout).
@@ -31,6 +32,15 @@ static struct cli_journal *inside(struct capstan_journal *journal)
     return (struct cli_journal *)journal;
 }
 
+static void forget_steps(struct cli_journal *journal)
+{
+    atomic_store_explicit(&journal->nsteps, 0, memory_order_release);
+    atomic_store_explicit(&journal->written_end, 0, memory_order_release);
+    atomic_store_explicit(&journal->lacks_step, false, memory_order_release);
+    journal->inherited_end = 0;
+    journal->is_unknown = false;
+}
+
 void capstan_journal_begin(struct capstan_journal *outside)
 {
     struct cli_journal *journal = inside(outside);
@@ -38,11 +48,18 @@ void capstan_journal_begin(struct capstan_journal *outside)
     atomic_store_explicit(&journal->state, JOURNAL_IDLE, memory_order_release);
     atomic_store_explicit(&journal->append_end, 0, memory_order_release);
     atomic_store_explicit(&journal->is_appended, false, memory_order_release);
+    forget_steps(journal);
+}
+
+void capstan_journal_pause(struct capstan_session *session, bool is_paused)
+{
+    session->is_journal_paused = is_paused;
 }
 
 static void number_anew(struct capstan_session *session,
                         struct cli_journal *journal)
 {
+    journal->steps_sessions = journal->sessions + 1;
     rpc_number_from(session->rpc, ++journal->sessions << SESSION_SHIFT);
 }
 
@@ -98,11 +115,58 @@ static void unlock(struct capstan_session *session, struct cli_journal *journal)
     journal->lock_ino = 0;
 }
 
+/* Return the index of the unanswered step with the lowest number, or -1. A higher one
+ * would let servers forget that step's reply. */
+static int first_sent(const struct cli_journal *journal)
+{
+    int first = -1;
+
+    for (unsigned i = 0; i < journal->nsteps; i++)
+        if (journal->steps[i].state == STEP_SENT &&
+            (first < 0 ||
+             journal->steps[i].number < journal->steps[first].number))
+            first = (int)i;
+    return first;
+}
+
+/* Find out whether a step was made. @return false: its server is silent. */
+static bool probe(struct capstan_session *session, struct cli_step *step)
+{
+    struct cli_call call = {
+        .target = step->target, .opcode = step->opcode, .is_pinned = true};
+
+    if (cluster_target(session->cluster, call.target) == NULL)
+        return false;
+    if (call.opcode == PROTO_OP_obj_truncate)
+        call.req.obj_truncate.size = UINT64_MAX;
+    rpc_number_from(session->rpc, step->number);
+    cli_call(session, &call, cli_deadline(session));
+    cli_step_end(step, &call.rpc, call.rc);
+    return step->state != STEP_SENT;
+}
+
+/* @param session  NULL if none could be opened, or none is needed. */
+static void inherit_steps(struct capstan_session *session,
+                          struct cli_journal *journal)
+{
+    int first;
+
+    while ((first = first_sent(journal)) >= 0 && session != NULL &&
+           probe(session, &journal->steps[first]))
+        ;
+    journal->is_unknown = first >= 0 || journal->lacks_step;
+    journal->inherited_end = journal->written_end;
+    for (unsigned i = 0; i < journal->nsteps; i++)
+        if (journal->steps[i].state == STEP_DONE)
+            journal->steps[i].state = STEP_INHERITED;
+}
+
 bool capstan_journal_is_open(const struct capstan_journal *outside)
 {
     const struct cli_journal *journal = (const struct cli_journal *)outside;
 
-    return journal->state == JOURNAL_SENT || journal->lock_ino != 0;
+    return journal->state == JOURNAL_SENT || journal->lock_ino != 0 ||
+           first_sent(journal) >= 0;
 }
 
 void capstan_journal_settle(const struct capstan_options *options,
@@ -116,14 +180,18 @@ void capstan_journal_settle(const struct capstan_options *options,
 
     if (!is_pending)
         capstan_journal_begin(outside);
-    if ((journal->state == JOURNAL_SENT || unlocks) &&
+    if (journal->steps_sessions < journal->sessions)
+        forget_steps(journal);
+    if ((journal->state == JOURNAL_SENT || unlocks ||
+         first_sent(journal) >= 0) &&
         cli_session_open_as(options, journal->client, &session) == 0) {
         capstan_session_ignore_own_changes(session, mount);
         if (journal->state == JOURNAL_SENT)
             repeat(session, journal);
-        if (unlocks)
-            unlock(session, journal);
     }
+    inherit_steps(session, journal);
+    if (unlocks && session != NULL)
+        unlock(session, journal);
     if (journal->state == JOURNAL_SENT)
         journal->state = JOURNAL_UNKNOWN;
     capstan_session_close(&session);

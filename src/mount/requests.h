@@ -6,8 +6,8 @@
  * A worker reads a request straight into its *slot*. One that is answered later is
  * *deferred*: it is copied to a record. The kernel tells which of them still wait.
  *
- * A change of a name and an append take effect once, by the slot's journal
- * (capstan/journal.h). Other requests are simply repeated.
+ * Each request is served again, but its changes take effect once, by the slot's journal
+ * (capstan/journal.h).
  *
  * Units    bytes.
  * Threads  as each call says.

@@ -145,6 +145,7 @@ static void write_out(struct behind *behind, struct open_file *writer,
                                                     .is_checked = true});
     capstan_session_set_caller(
         session, &(struct capstan_caller){record->uid, record->job});
+    capstan_journal_pause(session, true);
     rc = is_worker
              ? opens_file(writer, &file)
              : capstan_opened_open(session, writer->opened,
@@ -167,6 +168,7 @@ static void write_out(struct behind *behind, struct open_file *writer,
         opens_mark(behind->fs->opens, writer->ino,
                    (struct open_marks){.error = rc});
     }
+    capstan_journal_pause(session, false);
     if (is_worker)
         capstan_session_set_caller(session, &worker_self()->caller);
     else

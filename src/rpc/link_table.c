@@ -205,12 +205,14 @@ uint64_t rpc_next_number(const struct rpc *rpc, uint16_t target)
 
 void rpc_number_from(struct rpc *rpc, uint64_t first)
 {
+    uint64_t step = first - rpc->first_number;
+
     rpc->first_number = first;
     for (unsigned i = 0; i < rpc->nlinks; i++) {
         assert(rpc->links[i].calls == NULL);
         rpc->links[i].next_number = first;
         /* The server compares these with those of the client's last process. */
-        rpc->links[i].hello_number += first;
+        rpc->links[i].hello_number += step;
         rpc->links[i].hello_first = rpc->links[i].hello_number + 1;
     }
 }

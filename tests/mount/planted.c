@@ -2,7 +2,7 @@
 /*
  * Faults for the model of mappings to find. This is linked into a copy of the mount's
  * daemon, and the variable PLANTED names one. "delays", "slow" and "late-pages" are no
- * faults, but a busy machine, and "dies-raising" is a crash.
+ * faults, but a busy machine, "dies-raising" is a crash, and "stops" prepares one.
  */
 #include "mount/coherence.h"
 #include "mount/flush.h"
@@ -11,10 +11,12 @@
 
 #include <capstan/mount.h>
 
+#include <linux/fuse.h>
 #include <poll.h>
 #include <signal.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 #define DELAY_MAX_US 12000
@@ -35,6 +37,9 @@ WRAP(fs_read);
 WRAP(fuse_reply_write);
 WRAP(fuse_session_receive_buf);
 WRAP(capstan_file_writev_back);
+WRAP(capstan_session_on_request);
+WRAP(fuse_reply_attr);
+WRAP(fuse_reply_open);
 
 static bool is_planted(const char *fault)
 {
@@ -109,9 +114,59 @@ void __wrap_notify_raise(struct fuse_session *fuse, uint64_t ino, uint64_t size)
     delay();
 }
 
+/* Each request that a change sends, and its answer, take a byte off the file PLANTED_ONCE.
+ * If that is empty, the daemon removes it and stops. */
+static void count_down(void)
+{
+    const char *once = getenv("PLANTED_ONCE");
+    const struct fuse_in_header *in;
+    struct stat attr;
+
+    if (!is_planted("stops") || once == NULL || worker_self() == NULL)
+        return;
+    in = (const void *)worker_self()->slot->request;
+    if (in->len == 0 ||
+        (in->opcode != FUSE_WRITE && in->opcode != FUSE_SETATTR &&
+         in->opcode != FUSE_OPEN && in->opcode != FUSE_SETXATTR) ||
+        stat(once, &attr) != 0)
+        return;
+    if (attr.st_size > 0)
+        (void)!truncate(once, attr.st_size - 1);
+    else if (unlink(once) == 0)
+        raise(SIGSTOP);
+}
+
+static thread_local void (*on_request)(void);
+
+static void ask_counting(void)
+{
+    count_down();
+    (on_request != NULL ? on_request : worker_busy)();
+}
+
+void __wrap_capstan_session_on_request(struct capstan_session *session,
+                                       void (*will_ask)(void))
+{
+    on_request = will_ask;
+    __real_capstan_session_on_request(session, ask_counting);
+}
+
+int __wrap_fuse_reply_attr(fuse_req_t req, const struct stat *attr, double sec)
+{
+    count_down();
+    return __real_fuse_reply_attr(req, attr, sec);
+}
+
+int __wrap_fuse_reply_open(fuse_req_t req, const struct fuse_file_info *info)
+{
+    count_down();
+    return __real_fuse_reply_open(req, info);
+}
+
 /* The kernel takes the size of a write only after this. */
 int __wrap_fuse_reply_write(fuse_req_t req, size_t count)
 {
+    count_down();
     if (fuse_req_ctx(req)->pid != 0) /* no write-back */
         delay();
     return __real_fuse_reply_write(req, count);

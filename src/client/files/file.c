@@ -183,6 +183,8 @@ static int ask_columns(struct capstan_session *session,
 
     if (calls == NULL)
         return cli_fail(session, -ENOMEM, "%s", what);
+    if (ask->opcode == PROTO_OP_obj_truncate && cli_journal_has_steps(session))
+        n = cli_journal_columns(session->journal, n);
     for (i = 0; i < n; i++) {
         column_init(inode, i, ask, &calls[i]);
         cli_call_start(session, &calls[i], deadline_ns);

@@ -390,6 +390,9 @@ static enum io_state conclude(struct capstan_request *request)
                         "servers moved %llu of %llu bytes",
                         (unsigned long long)request->moved,
                         (unsigned long long)request->total);
+    if (request->rc == 0 && request->nruns > 0 && io_has_steps(request))
+        cli_journal_written(request->session->journal,
+                            run_end(&request->runs[request->nruns - 1]));
     return finish(request);
 }
 

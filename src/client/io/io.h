@@ -23,6 +23,7 @@
 #include "client/io/mem.h"
 #include "client/io/pack.h"
 #include "client/io/split.h"
+#include "client/session/journal.h"
 
 #define IO_PART_BYTES (8u << 20) /* of data in one part, about */
 #define IO_PARTS_MAX 128u        /* in use at once by one operation */
@@ -68,6 +69,7 @@ struct io_part {
         struct proto_req_write write;
     } req;
     struct rpc_call call;
+    struct cli_step *step; /* records its end in a journal; or NULL */
 };
 
 enum io_state {
@@ -154,6 +156,13 @@ static inline bool io_is_plugged(const struct capstan_request *request)
 {
     return request->session->is_plugged &&
            request->plug == request->session->plugs;
+}
+
+/** True if its parts are steps: client/session/journal.h. */
+static inline bool io_has_steps(const struct capstan_request *request)
+{
+    return request->is_write && !request->is_append &&
+           cli_journal_has_steps(request->session);
 }
 
 /** Send what a new request can send. */

@@ -31,6 +31,7 @@
 
 #include "base/crc32c.h"
 #include "base/log.h"
+#include "base/rng.h"
 #include "client/io/blocks.h"
 #include "client/io/coded_read.h"
 #include "client/io/first_write.h"
@@ -491,6 +492,40 @@ static int take_read(struct io_part *part, const struct proto_rep_read *rep)
     return 0;
 }
 
+static void end_part(struct io_part *part, int rc)
+{
+    part->rc = rc;
+    part->state = IO_PART_ENDED;
+    part->request->is_ready = true;
+}
+
+/* Record a write's part in the journal.
+ * @return true: an earlier process has sent it, and it has ended. */
+static bool skip_written(struct io_part *part)
+{
+    struct capstan_request *request = part->request;
+    uint64_t key = rng_mix(rng_mix(io_part_offset(part)) ^ part->end) ^ part->bytes;
+    int rc = 0;
+
+    part->call.epoch = 0;
+    part->call.text[0] = '\0';
+    if (part->end > request->session->journal->inherited_end)
+        rc = cli_step_begin(request->session, &part->call, (uint32_t)key, &part->step);
+    if (rc == -EAGAIN)
+        return false;
+    part->moved = rc == 0 ? bytes_there(part, UINT64_MAX) : 0;
+    cli_unsynced_note(request->file->unsynced, part->column, part->call.epoch);
+    end_part(part, rc);
+    return true;
+}
+
+static void start_call(struct io_part *part)
+{
+    part->step = NULL;
+    if (!io_has_steps(part->request) || !skip_written(part))
+        cli_io_start(part->request->file, &part->call);
+}
+
 static void repeat(struct io_part *part)
 {
     struct capstan_session *session = part->request->session;
@@ -501,7 +536,7 @@ static void repeat(struct io_part *part)
         part->req.read.sums_kind |= PROTO_SUMS_CHECKED;
     session->sums_repeats++;
     log_warn("checksum mismatch %s: once more", part->call.text);
-    cli_io_start(part->request->file, &part->call);
+    start_call(part);
 }
 
 static void on_done(struct rpc_call *call, int rc, const union proto_rep *rep)
@@ -510,6 +545,8 @@ static void on_done(struct rpc_call *call, int rc, const union proto_rep *rep)
     struct capstan_request *request = part->request;
 
     part->moved = 0;
+    if (part->step != NULL)
+        cli_step_end(part->step, call, rc);
     if (rc == 0 && request->lease != PROTO_LEASE_NONE)
         blocks_renew(request, part->column, rep->read_leased.version);
     if (call->is_resent && !request->is_write && part->bounce == NULL &&
@@ -526,13 +563,10 @@ static void on_done(struct rpc_call *call, int rc, const union proto_rep *rep)
                               call->epoch);
     } else if (rc == 0)
         rc = take_read(part, &rep->read);
-    if (rc == -ERR_CORRUPT && !part->is_repeated) {
+    if (rc == -ERR_CORRUPT && !part->is_repeated)
         repeat(part);
-        return;
-    }
-    part->rc = rc;
-    part->state = IO_PART_ENDED;
-    request->is_ready = true;
+    else
+        end_part(part, rc);
 }
 
 /* A slice that is short or unsealed is lost, and has no holes. */
@@ -685,7 +719,7 @@ int io_part_send(struct io_part *part)
         call->done = on_slice_done;
     }
     part->state = IO_PART_SENT;
-    cli_io_start(request->file, call);
+    start_call(part);
     return 0;
 }
 

@@ -51,6 +51,8 @@ static void on_done(struct rpc_call *rpc, int rc, const union proto_rep *rep)
 
     if (call->journal != NULL)
         cli_journal_end(call, rc, rep);
+    if (call->step != NULL)
+        cli_step_end(call->step, rpc, rc);
     cli_call_end(call, rc, rep);
 }
 
@@ -74,7 +76,9 @@ static void send_call(struct cli_call *call, uint64_t deadline_ns)
     call->rpc.ctx = call;
     if (session->journal != NULL)
         cli_journal_call(session, call);
-    if (session->answer != NULL && session->answer(session, call))
+    call->step = NULL;
+    if ((cli_journal_has_steps(session) && cli_journal_skip(session, call)) ||
+        (session->answer != NULL && session->answer(session, call)))
         session->has_cached_answer = true;
     else
         cli_rpc_start(session, &call->rpc);

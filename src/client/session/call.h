@@ -37,6 +37,7 @@ struct cli_call {
     struct capstan_session *session;
     uint8_t hops;                /* client/session/routing.h */
     struct cli_journal *journal; /* records its end; or NULL */
+    struct cli_step *step;       /* likewise */
     struct cli_granted {         /* of a session with grants: client/grants */
         struct proto_req_grant_read read;
         uint64_t began_ns;
