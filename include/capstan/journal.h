@@ -64,7 +64,10 @@ void capstan_journal_settle(const struct capstan_options *options,
                             struct capstan_journal *journal, uint64_t mount,
                             bool is_pending);
 
-/** True if that call has anything to send. */
+/** Return the inode whose append lock the journal's session may hold, or 0. */
+uint64_t capstan_journal_locked(const struct capstan_journal *journal);
+
+/** True if capstan_journal_settle() has anything to send. */
 bool capstan_journal_is_open(const struct capstan_journal *journal);
 
 /**

@@ -322,6 +322,17 @@ int capstan_file_lock_appends(struct capstan_file *file,
 int capstan_file_append_locked(struct capstan_file *file, const void *memory,
                                size_t length);
 
+#define CAPSTAN_APPEND_ANYWHERE UINT64_MAX
+
+/**
+ * The same, but only if the file ends at `*offset_inout`, or that is
+ * CAPSTAN_APPEND_ANYWHERE. A success sets it to where the bytes begin.
+ *
+ * @return as capstan_file_write(); -ESTALE if the file ends elsewhere.
+ */
+int capstan_file_append_at(struct capstan_file *file, const void *memory,
+                           size_t length, uint64_t *offset_inout);
+
 #define CAPSTAN_FIRST_WRITE_MAX 47104u
 
 /**

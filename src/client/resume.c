@@ -161,6 +161,11 @@ static void inherit_steps(struct capstan_session *session,
             journal->steps[i].state = STEP_INHERITED;
 }
 
+uint64_t capstan_journal_locked(const struct capstan_journal *outside)
+{
+    return ((const struct cli_journal *)outside)->lock_ino;
+}
+
 bool capstan_journal_is_open(const struct capstan_journal *outside)
 {
     const struct cli_journal *journal = (const struct cli_journal *)outside;

@@ -188,7 +188,7 @@ static int init_fs(struct fuse_fs *fs, const struct mount_options *given)
     fs->unsynced_names = self.state->parts[PART_NAMES].items;
     fs->flushes = (struct flushes){PTHREAD_MUTEX_INITIALIZER, NULL, true};
     pthread_mutex_init(&fs->recent.lock, NULL);
-    appends_init(&fs->appends);
+    appends_init(&fs->appends, fs->state->head->appends);
     fs->nodes = nodes_create(has_others ? 0 : fs->uid);
     fs->pages = pages_create();
     fs->reads = reads_create(&self.options);
@@ -325,7 +325,8 @@ static int serve(struct fuse_fs *fs)
         start_log();
         capstan_passes_keep_in(self.state->parts[PART_PASSES].items);
     }
-    rc = requests_init(&fs->requests, self.state, self.device, &self.options);
+    rc = requests_init(&fs->requests, self.state, self.device, &self.options,
+                       &fs->appends);
     if (rc == 0 && !is_first && succeed() != 0)
         return EXIT_FAILURE;
     if (rc == 0 && (fs->fuse = channel_attach(fs, self.device)) == NULL)

@@ -9,6 +9,7 @@
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/number.h"
+#include "mount/append.h"
 
 #include <errno.h>
 #include <linux/fuse.h>
@@ -29,6 +30,11 @@ static const struct fuse_in_header *header_of(const void *request)
 size_t requests_len(const struct request_slot *slot)
 {
     return header_of(slot->request)->len;
+}
+
+uint64_t requests_unique(const struct request_slot *slot)
+{
+    return header_of(slot->request)->unique;
 }
 
 static void set_len(struct request_slot *slot, size_t len)
@@ -243,7 +249,8 @@ static void settle_all(const struct requests *requests,
 }
 
 int requests_init(struct requests *requests, struct state *state, int device,
-                  const struct capstan_options *options)
+                  const struct capstan_options *options,
+                  struct appends *appends)
 {
     int rc;
 
@@ -253,10 +260,12 @@ int requests_init(struct requests *requests, struct state *state, int device,
     if (rc != 0 || (rc = find_deferred(requests)) != 0)
         return rc;
     for (unsigned i = 0; i < count_slots(state); i++) {
-        if (check_slot(requests, state_slot(state, i)))
+        if (check_slot(requests, state_slot(state, i))) {
             requests->nworkers = i + 1;
-        else
+        } else {
             set_len(state_slot(state, i), 0);
+            append_inherit(appends, &state_slot(state, i)->journal, options);
+        }
     }
     requests->nworkers = (unsigned)greatest(
         requests->nworkers, least(requests->nleft, HELPERS_MAX));

@@ -18,6 +18,7 @@
 
 #include "mount/state.h"
 
+struct appends;
 struct fuse_buf;
 
 struct requests {
@@ -39,7 +40,8 @@ bool requests_can_resume(const struct state *state);
  * @return 0 or -ENOMEM.
  */
 int requests_init(struct requests *requests, struct state *state, int device,
-                  const struct capstan_options *options);
+                  const struct capstan_options *options,
+                  struct appends *appends);
 
 /** True if a request of the last daemon will be served again; before workers start. */
 bool requests_is_left(const struct requests *requests, uint64_t unique);
@@ -56,6 +58,9 @@ bool requests_take_left(struct requests *requests, struct request_slot *slot);
 
 /** Return the length of a slot's request; 0 if it has none. */
 size_t requests_len(const struct request_slot *slot);
+
+/** Return the kernel's number of a slot's request. */
+uint64_t requests_unique(const struct request_slot *slot);
 
 /** Before a new request is read, and after one was served. */
 void requests_clear(struct request_slot *slot);

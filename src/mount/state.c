@@ -11,6 +11,9 @@
 #define RECORDS_MAX ((size_t)1 << HANDLE_INDEX_BITS)
 #define SPARE_TWINS_BYTES (256u << 20) /* for reads that cannot wait for room */
 
+static_assert(sizeof(struct state_head) <= ALIGN_BYTES,
+              "the parts stay in place");
+
 static size_t aligned(size_t bytes)
 {
     return (bytes + ALIGN_BYTES - 1) / ALIGN_BYTES * ALIGN_BYTES;

@@ -29,6 +29,7 @@
 #define DEFERRED_BYTES 368u
 #define HANDLE_INDEX_BITS 20
 #define BUFFERS_MAX 128u
+#define APPEND_HOLDS_MAX 128u
 
 enum state_part {
     PART_SLOTS,    /* struct request_slot, one for each worker */
@@ -44,6 +45,15 @@ enum state_part {
     PART_NAMES,  /* one struct capstan_unsynced_names */
     PART_PASSES, /* for capstan_passes_keep_in() */
     PARTS
+};
+
+/* A write(2) that appends in several requests. Its offsets are the kernel's. */
+struct append_record {
+    _Atomic uint64_t ino;
+    _Atomic uint64_t unique; /* of the last request that was written */
+    uint64_t next, end; /* its bytes that are yet to come, as far as is known */
+    uint64_t shift;     /* from these offsets to the servers' */
+    int32_t thread;
 };
 
 struct state_head {
@@ -64,6 +74,7 @@ struct state_head {
     /* Robust: the keeper gets them when these threads are dead. */
     pthread_mutex_t main_alive, workers_alive[WORKERS_MAX];
     struct capstan_journal listener, leases;
+    struct append_record appends[APPEND_HOLDS_MAX]; /* 0.9 has padding here */
 };
 
 /* The request that a worker serves. */

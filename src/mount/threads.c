@@ -56,7 +56,7 @@ struct member {
     struct worker face; /* first: worker_self() points to it */
     pthread_t thread;
     struct spin spin;
-    bool is_reader;
+    bool is_reader, is_aside;
     atomic_bool is_waiting; /* for a request, or at rest */
     struct fuse_buf buf;
     pthread_mutex_t lock; /* guards the two below */
@@ -82,7 +82,8 @@ struct thread_pool {
     unsigned readers;
     unsigned resting; /* or still starting */
     unsigned count;
-    unsigned nslow; /* requests; each allows two more workers */
+    unsigned nslow;  /* requests; each allows two more workers */
+    unsigned naside; /* workers; each allows one more */
     struct member members[WORKERS_MAX];
 };
 
@@ -229,6 +230,24 @@ void worker_busy(void)
     pthread_mutex_lock(&pool->lock);
     arm(pool, --pool->readers == 0);
     needs_thread = pool->readers == 0 && pool->resting == 0;
+    pthread_mutex_unlock(&pool->lock);
+    if (needs_thread)
+        start_next(pool);
+}
+
+void worker_set_aside(bool is_aside)
+{
+    struct member *member = (struct member *)self;
+    struct thread_pool *pool = self->pool;
+    bool needs_thread;
+
+    if (member->is_aside == is_aside)
+        return;
+    member->is_aside = is_aside;
+    worker_busy();
+    pthread_mutex_lock(&pool->lock);
+    pool->naside = is_aside ? pool->naside + 1 : pool->naside - 1;
+    needs_thread = is_aside && pool->readers == 0 && pool->resting == 0;
     pthread_mutex_unlock(&pool->lock);
     if (needs_thread)
         start_next(pool);
@@ -393,7 +412,7 @@ static int start_member(struct thread_pool *pool)
 
     pthread_mutex_lock(&pool->lock);
     if (pool->count < WORKERS_MAX && !pool->is_ended &&
-        (pool->count < WORKERS_USUAL + 2 * pool->nslow ||
+        (pool->count < WORKERS_USUAL + 2 * pool->nslow + pool->naside ||
          pool->count <= pool->nresuming)) {
         _Atomic uint64_t *used = pool->requests->state->parts[PART_SLOTS].used;
 

@@ -76,6 +76,10 @@ struct worker *worker_self(void);
  * for the next request. Its session says so by itself; other waits must. */
 void worker_busy(void);
 
+/** While this is set, the calling thread waits for other requests, and does not count
+ *  toward WORKERS_USUAL. */
+void worker_set_aside(bool is_aside);
+
 /**
  * Have the thread of another member close a file of its session, without
  * bringing anything to the device. Takes the file.

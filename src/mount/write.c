@@ -276,6 +276,19 @@ static bool may_be_cut(const struct file_write *write)
            (write->bytes.offset + write->bytes.size) % page == 0;
 }
 
+static int append_part(const struct file_write *write,
+                       struct capstan_file *file, struct append_hold **hold_out)
+{
+    const struct page_bytes *bytes = &write->bytes;
+    const struct append_part part = {{fuse_req_ctx(write->req)->pid, bytes->ino,
+                                      bytes->offset, bytes->size, true,
+                                      (char *)(uintptr_t)bytes->data},
+                                     requests_unique(worker_self()->slot),
+                                     may_be_cut(write)};
+
+    return append_write(&fs_of(write->req)->appends, file, &part, hold_out);
+}
+
 /* The kernel syncs only after writes through the page cache. O_SYNC includes the
  * bit of O_DSYNC, and RWF_DSYNC sets it. */
 static bool must_sync(const struct open_file *file,
@@ -355,10 +368,8 @@ static void op_write(fuse_req_t req, fuse_ino_t ino, const char *data,
         rc = write_first(req, open_file, file, &write.bytes);
     } else if (rc == 0) {
         begin_write(req, open_file);
-        rc = info->flags & O_APPEND
-                 ? append_write(&fs->appends, file, data, size,
-                                may_be_cut(&write), &hold)
-                 : write_dropping(&write, file);
+        rc = info->flags & O_APPEND ? append_part(&write, file, &hold)
+                                    : write_dropping(&write, file);
     }
     if (rc == 0 && must_sync(open_file, info))
         rc = file_sync(req, open_file);

@@ -9,6 +9,7 @@
 #include "mount/write_source.h"
 
 #include "base/mem.h"
+#include "base/number.h"
 #include "mount/procs.h"
 
 #include <limits.h>
@@ -18,11 +19,15 @@
 #include <sys/syscall.h>
 #include <sys/uio.h>
 #include <time.h>
+#include <unistd.h>
 
 #define COPY_SEC 10
+#define BUFFERS_WHOLE                                                          \
+    8u /* with more, a short request may precede the call's first long one */
 
 struct copy {
-    struct write_part part;
+    struct write_part part; /* its size is 0: only the length is wanted */
+    uint64_t length;
     atomic_uint users;
     bool is_done;
     char bytes[];
@@ -30,7 +35,7 @@ struct copy {
 
 static void put(struct copy *copy)
 {
-    if (--copy->users == 0)
+    if (copy != NULL && --copy->users == 0)
         free(copy);
 }
 
@@ -41,12 +46,17 @@ static bool fetch(pid_t thread, const struct iovec *buffers, size_t count,
            (ssize_t)to.iov_len;
 }
 
+static bool has_one_buffer(const struct thread_call *call)
+{
+    return call->number == SYS_write || call->number == SYS_pwrite64;
+}
+
 /* List the buffers of a call. @return how many; 0 if it is no write. */
 static size_t list_buffers(pid_t thread, const struct thread_call *call,
                            struct iovec *buffers)
 {
     buffers[0] = (struct iovec){(void *)call->args[1], call->args[2]};
-    if (call->number == SYS_write || call->number == SYS_pwrite64)
+    if (has_one_buffer(call))
         return 1;
     if ((call->number != SYS_writev && call->number != SYS_pwritev &&
          call->number != SYS_pwritev2) ||
@@ -60,8 +70,9 @@ static size_t list_buffers(pid_t thread, const struct thread_call *call,
                : 0;
 }
 
-static bool copy_part(const struct write_part *part, char *bytes)
+static bool copy_part(struct copy *copy)
 {
+    const struct write_part *part = &copy->part;
     struct iovec buffers[IOV_MAX];
     struct thread_call call = {.number = 0};
     size_t count, first = 0;
@@ -70,6 +81,10 @@ static bool copy_part(const struct write_part *part, char *bytes)
     if (!procs_call(part->thread, part->ino, &call))
         return false;
     count = list_buffers(part->thread, &call, buffers);
+    for (size_t i = 0; count <= BUFFERS_WHOLE && i < count; i++)
+        copy->length += buffers[i].iov_len;
+    if (part->size == 0)
+        return true;
     skip = part->appends ? 0 : part->offset - call.offset;
     while (first < count && skip >= buffers[first].iov_len)
         skip -= buffers[first++].iov_len;
@@ -78,14 +93,14 @@ static bool copy_part(const struct write_part *part, char *bytes)
     buffers[first].iov_base = (char *)buffers[first].iov_base + skip;
     buffers[first].iov_len -= skip;
     return fetch(part->thread, buffers + first, count - first,
-                 (struct iovec){bytes, part->size});
+                 (struct iovec){copy->bytes, part->size});
 }
 
 static void *run_copy(void *ctx)
 {
     struct copy *copy = ctx;
 
-    copy->is_done = copy_part(&copy->part, copy->bytes);
+    copy->is_done = copy_part(copy);
     put(copy);
     return NULL;
 }
@@ -98,29 +113,57 @@ static bool differs_by_zeros(const struct write_part *part, const char *bytes)
     return true;
 }
 
-bool write_source_restore(const struct write_part *part)
+/* Copy in another thread. @return the copy, for put(); or NULL. */
+static struct copy *make_copy(const struct write_part *part)
 {
     struct copy *copy = mem_calloc(1, sizeof(*copy) + part->size);
     struct timespec until;
     pthread_t thread;
-    bool is_done;
 
     if (copy == NULL)
-        return false;
+        return NULL;
     copy->part = *part;
     copy->users = 2;
     if (pthread_create(&thread, NULL, run_copy, copy) != 0) {
         free(copy);
-        return false;
+        return NULL;
     }
     clock_gettime(CLOCK_REALTIME, &until);
     until.tv_sec += COPY_SEC;
-    is_done = pthread_timedjoin_np(thread, NULL, &until) == 0;
-    if (!is_done)
+    if (pthread_timedjoin_np(thread, NULL, &until) != 0)
         pthread_detach(thread);
-    is_done = is_done && copy->is_done && differs_by_zeros(part, copy->bytes);
+    else if (copy->is_done)
+        return copy;
+    put(copy);
+    return NULL;
+}
+
+bool write_source_restore(const struct write_part *part)
+{
+    struct copy *copy = make_copy(part);
+    bool is_done = copy != NULL && differs_by_zeros(part, copy->bytes);
+
     if (is_done)
         memcpy(part->data, copy->bytes, part->size);
     put(copy);
     return is_done;
+}
+
+/* Only a list of buffers lies in the program's memory, and needs the other thread. */
+uint64_t write_source_length(const struct write_part *part)
+{
+    struct thread_call call = {.number = 0};
+    struct copy *copy = NULL;
+    uint64_t length = 0;
+
+    if (!procs_call(part->thread, part->ino, &call))
+        return 0;
+    if (has_one_buffer(&call))
+        length = call.args[2];
+    else if ((copy = make_copy(&(struct write_part){.thread = part->thread,
+                                                    .ino = part->ino})) != NULL)
+        length = copy->length;
+    put(copy);
+    return least(length, (uint64_t)(INT_MAX &
+                                    -getpagesize())); /* Linux's MAX_RW_COUNT */
 }

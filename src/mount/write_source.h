@@ -32,4 +32,8 @@ struct write_part {
  *  @return false: the mount may not trace the program, or its call has no buffer. */
 bool write_source_restore(const struct write_part *part);
 
+/** Return the bytes of the whole call; 0 if that is unknown, for the same causes or with
+ *  more than 8 buffers. */
+uint64_t write_source_length(const struct write_part *part);
+
 #endif

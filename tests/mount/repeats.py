@@ -22,7 +22,7 @@ from typing import NamedTuple
 
 WORK = sys.argv[1]
 STRIPE, ACL = 64 << 10, "system.posix_acl_access"
-pool = ThreadPoolExecutor(1)
+pool = ThreadPoolExecutor(24)
 names = (f"file{n}" for n in itertools.count())
 
 
@@ -114,6 +114,51 @@ def play(name: str, change: Callable[[str], object], *effects: Effect) -> None:
     assert steps > 0, "the daemon does not stop"
 
 
+def append(path: str, data: bytes) -> int:
+    with open(path, "ab", buffering=0) as file:
+        return os.writev(file.fileno(), [data]) if len(data) % 2 else file.write(data)
+
+
+def interrupt_append(step: int) -> bool:
+    """Another client waits for the lock of a long append, which must end short or stay whole."""
+    name = next(names)
+    one, two = f"{WORK}/one/{name}", f"{WORK}/two/{name}"
+    append(two, b"0")
+    daemon, running = start(lambda path: append(path, b"1" * (3 << 19)), one, step)
+    if daemon == 0:
+        return False
+    other = pool.submit(append, two, b"2")
+    time.sleep(0.1)
+    os.kill(daemon, signal.SIGKILL)
+    count = running.result()
+    assert other.result() == 1 and isinstance(count, int)
+    assert read(two) in (b"02" + b"1" * count, b"0" + b"1" * count + b"2"), (step, count)
+    return True
+
+
+def append_beside_others(nfiles: int, length: int) -> None:
+    """Without a restart, long appends are whole while another client appends all the time."""
+    files = [next(names) for _ in range(nfiles)]
+    data = b"1" * length
+    for name in files:
+        append(f"{WORK}/two/{name}", b"0")
+    writers = [pool.submit(append, f"{WORK}/one/{name}", data) for name in files]
+
+    def disturb(name: str) -> None:
+        with open(f"{WORK}/two/{name}", "ab", buffering=0) as file:
+            while not all(writer.done() for writer in writers):
+                file.write(b"2")
+
+    list(pool.map(disturb, files))
+    for name, writer in zip(files, writers):
+        assert read(f"{WORK}/two/{name}").strip(b"02") == data[:writer.result()], name
+
+
+if os.geteuid() == 0:  # or else the daemon may not see the length of a call
+    print("appends", flush=True)
+    append_beside_others(1, 70 << 20)
+    append_beside_others(12, (5 << 20) + 1)
+    assert next(step for step in itertools.count() if not interrupt_append(step)) > 2
 play("write", lambda path: write(path, b"1", 5, os.O_RDWR), byte(5))
 play("write in order", lambda path: write(path, b"11", STRIPE - 1), byte(STRIPE - 1), byte(STRIPE))
 play("long write", lambda path: write(path, b"1" * 3 * STRIPE), byte(0), byte(STRIPE))

@@ -39,6 +39,7 @@ struct append {
     const char *bytes;
     size_t length;
     uint64_t offset;
+    const uint64_t *wanted; /* the only offset that will do; or NULL */
     bool
         is_repeat; /* an earlier process's write of it may still be at the disk */
 };
@@ -171,6 +172,9 @@ static int find_place(struct append *append, size_t *done_out)
         return rc;
     *done_out = 0;
     rc = capstan_file_size(append->file, &append->offset);
+    if (rc == 0 && append->wanted != NULL && append->offset != *append->wanted)
+        return fail_halfway(append, "another client has moved the file's end "
+                                    "since the append's earlier parts");
     /* Without the lock, this may be the middle of another client's append. */
     if (rc == 0 && append->lock != NULL &&
         (rc = cli_lock_confirm(append->lock, FRESH_NS)) == -ESTALE)
@@ -206,16 +210,29 @@ static bool is_made(const struct capstan_file *file)
     return file->session->journal != NULL && file->session->journal->is_appended;
 }
 
-int capstan_file_append_locked(struct capstan_file *file, const void *memory,
-                               size_t length)
+int capstan_file_append_at(struct capstan_file *file, const void *memory,
+                           size_t length, uint64_t *offset_inout)
 {
     struct append append = {.file = file, .bytes = memory, .length = length};
     uint64_t deadline = cli_deadline(file->session);
     int rc = is_made(file) ? 0 : AGAIN;
 
+    if (rc == 0)
+        append.offset = file->session->journal->append_end - length;
+    if (*offset_inout != CAPSTAN_APPEND_ANYWHERE)
+        append.wanted = offset_inout;
     while (rc == AGAIN)
         rc = try_append(&append, deadline);
+    if (rc == 0)
+        *offset_inout = append.offset;
     return rc;
+}
+
+int capstan_file_append_locked(struct capstan_file *file, const void *memory,
+                               size_t length)
+{
+    return capstan_file_append_at(file, memory, length,
+                                  &(uint64_t){CAPSTAN_APPEND_ANYWHERE});
 }
 
 int capstan_file_append(struct capstan_file *file, const void *memory,
