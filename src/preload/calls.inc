@@ -315,7 +315,6 @@ HAND(void *, fts_open, (char *const *paths, int flags, void *compare))
 HAND(void, vfork, (void))
 HAND(void, _Fork, (void))
 HAND(void, clone, (void))
-HAND(void, execveat, (void))
 HAND(void, pidfd_spawn, (void))
 HAND(void, pidfd_spawnp, (void))
 
@@ -323,6 +322,8 @@ HAND(int, system, (const char *command))
 HAND(FILE *, popen, (const char *command, const char *mode))
 HAND(int, wordexp, (const char *words, void *result, int flags))
 HAND(int, fexecve, (int fd, char *const argv[], char *const env[]))
+HAND(int, execveat,
+     (int fd, const char *path, char *const argv[], char *const env[], int flags))
 HAND(int, execve, (const char *path, char *const argv[], char *const env[]))
 HAND(int, execvpe, (const char *file, char *const argv[], char *const env[]))
 HAND(int, posix_spawn,

@@ -7,6 +7,7 @@
  *
  * Possible failure modes are: a program that lies below the prefix cannot be
  * executed, for the kernel knows no such file (ENOENT); use a mount for that.
+ * The process's writes cannot be synced (the call fails as fsync would).
  */
 #include "preload/preload.h"
 
@@ -25,13 +26,14 @@
 
 /* A call that starts a program, with its arguments. */
 struct launch {
-    enum { EXECVE, EXECVPE, FEXECVE, SPAWN, SPAWNP } call;
+    enum { EXECVE, EXECVPE, FEXECVE, EXECVEAT, SPAWN, SPAWNP } call;
     const char *path;
     char *const *argv;
     int fd;
     pid_t *pid;
     const posix_spawn_file_actions_t *actions;
     const posix_spawnattr_t *attr;
+    int flags;
 };
 
 /* The program to name to the kernel, which does not know our working directory.
@@ -53,9 +55,12 @@ static const char *program(const char *path, struct px_way *way)
 static int call_real(const struct launch *launch, char *const env[])
 {
     struct px_way way;
-    const char *path = program(launch->path, &way);
+    const char *path =
+        launch->call == EXECVEAT ? launch->path : program(launch->path, &way);
 
     switch (launch->call) {
+    case EXECVEAT:
+        return px_real()->execveat(launch->fd, path, launch->argv, env, launch->flags);
     case EXECVE:
         return px_real()->execve(path, launch->argv, env);
     case EXECVPE:
@@ -94,10 +99,11 @@ static int refuse(const struct launch *launch)
 static int start(const struct launch *launch, char *const env[])
 {
     char *variable = px_cwd_variable();
+    int rc = launch->call < SPAWN ? px_before_exec() : 0;
 
+    if (rc != 0)
+        return (int)px_result(rc, 0);
     px_fds_share();
-    if (launch->call < SPAWN)
-        px_end_grants();
     return variable != NULL ? call_with(launch, env, variable)
                             : call_real(launch, env);
 }
@@ -126,6 +132,14 @@ PX_EXPORT int fexecve(int fd, char *const argv[], char *const env[])
 {
     return start(&(struct launch){FEXECVE, .fd = fd, .argv = argv}, env);
 }
+
+#if __GLIBC_PREREQ(2, 34)
+PX_EXPORT int execveat(int fd, const char *path, char *const argv[], char *const env[],
+                       int flags)
+{
+    return start(&(struct launch){EXECVEAT, path, argv, fd, .flags = flags}, env);
+}
+#endif
 
 /* Take the arguments from a list up to its NULL, and start the program.
  * @param has_env  the environment follows the NULL. */
@@ -165,7 +179,7 @@ PX_EXPORT int posix_spawn(pid_t *pid, const char *path,
                           const posix_spawnattr_t *attr, char *const argv[],
                           char *const env[])
 {
-    return start(&(struct launch){SPAWN, path, argv, -1, pid, actions, attr}, env);
+    return start(&(struct launch){SPAWN, path, argv, -1, pid, actions, attr, 0}, env);
 }
 
 PX_EXPORT int posix_spawnp(pid_t *pid, const char *file,
@@ -173,7 +187,7 @@ PX_EXPORT int posix_spawnp(pid_t *pid, const char *file,
                            const posix_spawnattr_t *attr, char *const argv[],
                            char *const env[])
 {
-    return start(&(struct launch){SPAWNP, file, argv, -1, pid, actions, attr}, env);
+    return start(&(struct launch){SPAWNP, file, argv, -1, pid, actions, attr, 0}, env);
 }
 
 /* For calls that start a shell with the process's own environment. */
@@ -237,7 +251,6 @@ HANDS_ON(vfork);
 HANDS_ON(clone);
 #if __GLIBC_PREREQ(2, 34)
 HANDS_ON(_Fork);
-HANDS_ON(execveat);
 #endif
 #if __GLIBC_PREREQ(2, 39)
 HANDS_ON(pidfd_spawn);

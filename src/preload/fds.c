@@ -20,6 +20,7 @@
  */
 #include "preload/preload.h"
 
+#include "base/array.h"
 #include "base/log.h"
 #include "base/mem.h"
 #include "base/text.h"
@@ -444,6 +445,47 @@ void px_close_files(void)
         close_file(open);
         px_put(open);
     }
+}
+
+/* A close would give up the hold on a removed file. */
+static int sync_changed(struct px_open *open)
+{
+    uint64_t changes[CAPSTAN_UNSYNCED_WORDS] = {};
+    struct capstan_session *session;
+    int rc;
+
+    if (open->file == NULL || (open->flags & O_ACCMODE) == O_RDONLY)
+        return 0;
+    rc = px_enter_for(open, &session);
+    if (rc != 0)
+        return rc;
+    if (open->file != NULL) { /* another thread may have closed it */
+        capstan_unsynced_take(open->file, changes);
+        capstan_unsynced_add(open->file, changes);
+    }
+    if (!array_is_zero((const char *)changes, sizeof(changes)))
+        rc = capstan_file_sync(open->file);
+    if (rc == -ESTALE) /* a removed file has nothing to keep */
+        rc = 0;
+    if (rc != 0)
+        log_error("no program is executed: %s", capstan_session_error(session));
+    px_leave();
+    return rc;
+}
+
+int px_sync_files(void)
+{
+    int rc = 0;
+
+    for (int fd = 0; rc == 0 && fd <= table.top; fd++) {
+        struct px_open *open = px_get(fd);
+
+        if (open == NULL)
+            continue;
+        rc = sync_changed(open);
+        px_put(open);
+    }
+    return rc;
 }
 
 /* A file that the session has yet to open. @return NULL without memory. */

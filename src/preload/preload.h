@@ -122,8 +122,9 @@ void px_warn_once(enum px_warning kind, const char *text);
 /** A file was opened: have its lease renewed. The session's lock is held. */
 void px_keep_files(void);
 
-/** The program is about to end or to be replaced: let no other client wait for it. */
-void px_end_grants(void);
+/** The program is about to be replaced, and the next one cannot check its changes: sync
+ *  them. @return 0 or a code, which is logged. */
+int px_before_exec(void);
 
 /** Say once that a call needs a mount. @return rc. */
 long px_needs_mount(const char *what, long rc);
@@ -133,6 +134,9 @@ void px_show_passes(struct capstan_session *session);
 
 /** Everything that the process wrote is made durable, as close(2) would. */
 void px_close_files(void);
+
+/** Sync the open files that the process has changed. @return 0 or a code. */
+int px_sync_files(void);
 
 /** The program has called umask(2). */
 void px_set_umask(mode_t mask);

@@ -385,7 +385,8 @@ static void sync_names(void)
     px_leave();
 }
 
-void px_end_grants(void)
+/* Let no other client wait for a program that is gone. */
+static void end_grants(void)
 {
     struct capstan_session *session;
 
@@ -393,6 +394,18 @@ void px_end_grants(void)
         capstan_session_end_grants(session);
         px_leave();
     }
+}
+
+int px_before_exec(void)
+{
+    int rc;
+
+    if (is_inside || state.session == NULL || state.pid != getpid())
+        return 0;
+    rc = px_sync_files();
+    if (rc == 0)
+        end_grants();
+    return rc;
 }
 
 /* exit(3) closes files, and a close makes what was written durable. */
@@ -405,7 +418,7 @@ void px_end_grants(void)
         return;
     px_close_files();
     sync_names();
-    px_end_grants();
+    end_grants();
     pthread_mutex_lock(&state.lock); /* libfabric's destructor comes next */
     state.has_ended = true;
     pthread_mutex_unlock(&state.lock);

@@ -68,13 +68,16 @@ static long dispatch(long number, const long args[ARGS])
         return px_result(px_aio_get_events(number, args), saved_errno);
     case SYS_io_destroy:
         return px_result(px_aio_destroy((aio_context_t)args[0]), saved_errno);
+    case SYS_execve:
+    case SYS_execveat:
+        if (px_result(px_before_exec(), saved_errno) != 0)
+            return -1;
+        [[fallthrough]];
 #ifdef SYS_fork
     case SYS_fork:
 #endif
     case SYS_clone:
     case SYS_clone3:
-    case SYS_execve:
-    case SYS_execveat:
         px_fds_share();
         [[fallthrough]];
     default:

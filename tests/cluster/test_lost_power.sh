@@ -75,6 +75,8 @@ write(fd)
 open(work + "/written", "w").close()
 while not os.path.exists(work + "/go"):
     time.sleep(0.05)
+if what == "lost" and path == "/capstan/preload":
+    expect(lambda: os.execv("/bin/false", ["false"]))
 for i in range(4):
     expect(lambda: os.fsync(fd))
 child = os.fork()
@@ -94,7 +96,9 @@ fd = os.open(path, os.O_RDWR)
 write(fd)
 os.fsync(fd)
 os.close(fd)
-print(path, what)
+fd = os.open(path, os.O_RDWR)
+write(fd)
+os.execv("/bin/echo", ["echo", path, what])
 END
 
 # Machines that stop in order lose nothing: copies need not be filled again.
