@@ -302,11 +302,13 @@ static void resume(struct member *member)
     struct requests *requests = member->face.pool->requests;
     struct request_slot *slot = member->face.slot;
 
+    member->face.is_resuming = true;
     while (requests_len(slot) != 0 || requests_take_left(requests, slot)) {
         member->buf.size = requests_len(slot);
         requests_ask_interrupt(requests, slot);
         process(member);
     }
+    member->face.is_resuming = false;
 }
 
 /* The kernel fails a request if its thread is killed while it needs a new page. */

@@ -41,6 +41,7 @@ struct worker {
     struct capstan_session *session;
     struct capstan_caller caller; /* of the request that it serves */
     struct request_slot *slot; /* has that request (requests.h) */
+    bool is_resuming;          /* the last daemon has left that request */
     void *buffer; /* WORKER_IO_MAX, page-aligned */
 };
 

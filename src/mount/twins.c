@@ -392,6 +392,7 @@ static int inherit_twin(struct twins *twins, struct twin_record *record)
     if (twin == NULL)
         return -ENOMEM;
     twin->touched = ++twins->ticket;
+    twin->written = record->is_stored ? twin->touched : 0;
     twin->ticket = record->is_dropped ? 0 : twin->touched;
     file->nlive += !record->is_dropped;
     return 0;

@@ -131,12 +131,16 @@ void twins_end_read(struct twins *twins, struct twin_io *io,
                     const struct page_bytes *pages, char *buffer, size_t done,
                     uint64_t limit);
 
-/** Return the bytes of a cached write that a write-back may have zeroed (write_source.h),
- *  before twins_begin_write(). The range may be empty.
- *  @param ticket_out  for twins_are_written_back(), if it is not. */
-struct byte_range twins_exposed(struct twins *twins,
-                                const struct page_bytes *bytes,
-                                uint64_t *ticket_out);
+/* The bytes of a cached write that a write-back may have zeroed (write_source.h). */
+struct twin_exposure {
+    struct byte_range range; /* may be empty */
+    uint64_t filled,
+        now; /* tickets; the first is 0 if their page was dropped */
+};
+
+/** Call this before twins_begin_write(). */
+struct twin_exposure twins_exposed(struct twins *twins,
+                                   const struct page_bytes *bytes);
 
 enum twins_write {
     TWINS_DIRECT,

@@ -186,27 +186,27 @@ static bool extends_cached_page(const struct twins *twins,
            bytes->offset < last->offset + twins->page;
 }
 
-struct byte_range twins_exposed(struct twins *twins,
-                                const struct page_bytes *bytes,
-                                uint64_t *ticket_out)
+struct twin_exposure twins_exposed(struct twins *twins,
+                                   const struct page_bytes *bytes)
 {
-    struct byte_range range = {0, 0};
+    struct twin_exposure exposure = {};
     const struct twin_file *file;
     const struct twin *last;
     uint64_t size;
 
     if (twins->nfiles == 0 || !twins->are_drops_final)
-        return range;
+        return exposure;
     file = twins_lock(twins, bytes->ino);
     size = file != NULL ? twins_old_size(file) : 0;
     last = size % twins->page != 0 ? twin_find(twins, file, size) : NULL;
-    *ticket_out = last != NULL ? greatest(last->ticket, 1) : 1;
     if (last != NULL && (last->ticket != 0 || overlaps(file->dropped, bytes)))
-        range = (struct byte_range){
-            greatest(size, bytes->offset),
-            least(last->offset + twins->page, bytes->offset + bytes->size)};
+        exposure = (struct twin_exposure){
+            {greatest(size, bytes->offset),
+             least(last->offset + twins->page, bytes->offset + bytes->size)},
+            last->ticket,
+            ++twins->ticket};
     pthread_mutex_unlock(&twins->lock);
-    return range;
+    return exposure;
 }
 
 /* Return the whole pages of a large write if none has a twin, for then none is mapped. */

@@ -84,54 +84,60 @@ struct file_write {
     struct deferred *deferred;
     struct byte_range stale; /* pages to drop before the answer */
     uint64_t padded;         /* an earlier page to drop; or FILE_END */
-    uint64_t last_read; /* the ticket with which its first page was filled */
-    bool has_dropped;   /* the pages of io.passing */
-    bool has_doubtful_zeros;
-    bool is_ended; /* for its twins and its coherence */
+    bool has_dropped;        /* the pages of io.passing */
+    bool is_ended;           /* for its twins and its coherence */
 };
 
+/* Refuse zeros that a write-back beside the write may have made. The page's drop waits for
+ * that write-back. An earlier one is no proof: it may have ended before the write began. */
+static int check_zeros(struct fuse_fs *fs, uint64_t ino,
+                       const struct twin_exposure *exposed)
+{
+    uint64_t at = exposed->range.begin;
+
+    if (exposed->filled != 0)
+        parked_drop_page(fs, ino, at);
+    if (!twins_are_written_back(fs->twins, ino, at,
+                                greatest(exposed->filled, 1)))
+        return 0;
+    log_error("inode %#llx: Linux may have zeroed the write at %llu, which "
+              "extends a mapped page: see capstan-posix(7)",
+              (unsigned long long)ino, (unsigned long long)at);
+    return worker_self()->is_resuming ||
+                   twins_are_written_back(fs->twins, ino, at, exposed->now)
+               ? -EIO
+               : 0;
+}
+
 /* Mend the request where it lies, so that the next daemon finds it mended. The exposed
- * bytes are taken from the request's start, where an append begins. */
-static void restore_zeroed(struct file_write *write, bool appends)
+ * bytes are taken from the request's start, where an append begins. @return 0 or -EIO. */
+static int restore_zeroed(const struct file_write *write, bool appends)
 {
     const struct page_bytes *bytes = &write->bytes;
-    struct byte_range range =
-        twins_exposed(fs_of(write->req)->twins, bytes, &write->last_read);
+    struct twin_exposure exposed =
+        twins_exposed(fs_of(write->req)->twins, bytes);
+    struct byte_range range = exposed.range;
     char *data = (char *)(uintptr_t)bytes->data;
     size_t size = range.end - range.begin;
 
     if (range.begin >= range.end ||
         memchr(data + (range.begin - bytes->offset), 0, size) == NULL)
-        return;
+        return 0;
     worker_busy();
-    write->has_doubtful_zeros =
-        !write_source_restore(&(struct write_part){
+    if (write_source_restore(&(struct write_part){
             fuse_req_ctx(write->req)->pid, bytes->ino, bytes->offset,
-            range.end - bytes->offset, appends, data}) &&
-        array_is_zero(data + (range.begin - bytes->offset), size);
+            range.end - bytes->offset, appends, data}) ||
+        !array_is_zero(data + (range.begin - bytes->offset), size))
+        return 0;
+    return check_zeros(fs_of(write->req), bytes->ino, &exposed);
 }
 
-/* An earlier write-back is no proof: it may have ended before the write began. */
 static void reply_written(const struct file_write *write)
 {
-    const struct page_bytes *bytes = &write->bytes;
     struct fuse_fs *fs = fs_of(write->req);
-    int rc = -EIO;
 
-    if (write->has_doubtful_zeros &&
-        twins_are_written_back(fs->twins, bytes->ino, bytes->offset,
-                               write->last_read))
-        log_error("inode %#llx: Linux may have zeroed the write at %llu, which "
-                  "extends a mapped page: see capstan-posix(7)",
-                  (unsigned long long)bytes->ino,
-                  (unsigned long long)bytes->offset);
-    if (write->has_doubtful_zeros &&
-        twins_are_written_back(fs->twins, bytes->ino, bytes->offset,
-                               write->io.ticket))
-        fs_reply(write->req, rc);
-    else
-        rc = fuse_reply_write(write->req, bytes->size);
-    pages_answered(fs, bytes->ino, rc);
+    pages_answered(fs, write->bytes.ino,
+                   fuse_reply_write(write->req, write->bytes.size));
 }
 
 static void answer_dropped(void *ctx, int rc)
@@ -354,7 +360,7 @@ static void op_write(fuse_req_t req, fuse_ino_t ino, const char *data,
     if (rc == 0 && is_cached && size >= (size_t)getpagesize())
         pages_fill(req, open_file, 0);
     if (rc == 0 && is_cached)
-        restore_zeroed(&write, (info->flags & O_APPEND) != 0);
+        rc = restore_zeroed(&write, (info->flags & O_APPEND) != 0);
     twins_begin_write(fs->twins, &write.bytes, way_of(fs, info), &write.io);
     if (rc == 0 && may_wait(fs, open_file, info)) {
         drop_passing(&write);

@@ -10,6 +10,7 @@ test pass.
 from __future__ import annotations
 
 import ctypes
+import errno
 import mmap
 import os
 import subprocess
@@ -60,7 +61,22 @@ def copy_zeros_after_a_write_back() -> None:
     assert os.sendfile(fd, zeros, 0, 9) == 9
 
 
+def copy_until_it_works(fd: int) -> None:
+    """Beside a write-back, zeros look like Linux's. A refused copy must have stored nothing."""
+    source = os.memfd_create("zeros")
+    os.write(source, bytes(4))
+    try:
+        os.sendfile(fd, source, 0, 4)
+    except OSError as error:
+        assert error.errno == errno.EIO
+        if len(subprocess.check_output([CAPSTAN, "get", "/refused", "-"])) == len(HEAD):
+            os.write(fd, bytes(4))
+        else:
+            os.write(fd, b"stored")  # play() notices that, but no exception of this thread
+
+
 copy_zeros_after_a_write_back()
+play("refused", copy_until_it_works, bytes(4), False)
 LONG = bytes(range(256)) * 40
 for again in False, True:
     play(f"write{again}", lambda fd: os.write(fd, b"tail"), b"tail", again)

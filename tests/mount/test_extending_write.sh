@@ -14,5 +14,5 @@ cluster_up --servers 1 --targets 1
 mount_up "$work/mnt"
 timeout 300 python3 "$top_srcdir/tests/mount/extending_write.py" "$work/mnt" "$capstan" ||
     fail "$(cat "$work/mount.log")"
-# Only the copy, which is the first write in doubt, is logged.
-[ "$(grep -c . "$work/mount.log")" -le 1 ] || fail "the daemon has complained: $(cat "$work/mount.log")"
+# Only the two copies, which are the writes in doubt, are logged.
+[ "$(grep -c . "$work/mount.log")" -le 2 ] || fail "the daemon has complained: $(cat "$work/mount.log")"
