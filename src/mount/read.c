@@ -61,10 +61,11 @@ static void answer(struct mount_read *read, char *bytes, long result,
     bool has_bytes = read->req != NULL && result >= 0;
 
     read->pages.data = bytes;
-    twins_end_read(read->fs->twins, &read->io, &read->pages,
-                   has_bytes ? bytes : NULL, has_bytes ? (size_t)result : 0,
-                   limit);
-    if (has_bytes)
+    if (!twins_end_read(read->fs->twins, &read->io, &read->pages,
+                        has_bytes ? bytes : NULL,
+                        has_bytes ? (size_t)result : 0, limit))
+        fs_reply(read->req, -ENOMEM);
+    else if (has_bytes)
         fuse_reply_buf(read->req, bytes, (size_t)result);
     else if (read->req != NULL)
         fs_reply(read->req, (int)result);

@@ -23,7 +23,7 @@
  * Units    bytes.
  * Threads  any, but no worker where a call *waits* for the kernel (notify.h). Create
  *          and destroy the main thread.
- * Failure  a page without a twin is written whole, which is logged.
+ * Failure  a page that gets no twin is not cached. Should one be, its write-back fails.
  */
 #ifndef CAPSTAN_MOUNT_TWINS_H
 #define CAPSTAN_MOUNT_TWINS_H
@@ -126,8 +126,9 @@ void twins_begin_read(struct twins *twins, const struct page_bytes *pages,
 /**
  * Make the twins of whole pages, and zero their bytes from the offset `limit` on.
  * @param buffer  has `done` bytes of them; NULL if the read has failed.
+ * @return false: a twin has found no room, and the read must fail.
  */
-void twins_end_read(struct twins *twins, struct twin_io *io,
+bool twins_end_read(struct twins *twins, struct twin_io *io,
                     const struct page_bytes *pages, char *buffer, size_t done,
                     uint64_t limit);
 
@@ -159,7 +160,8 @@ struct byte_range twins_end_write(struct twins *twins, struct twin_io *io,
 /**
  * Write what has changed in dirty pages.
  * @param flags  room for a byte for each of theirs.
- * @return as capstan_file_write(); or 1: done, but the last page must be dropped.
+ * @return as capstan_file_write(); -EIO if a page has no twin, after the others were
+ *         written; or 1: done, but the last page must be dropped.
  */
 int twins_write_back(struct twins *twins, const struct page_bytes *bytes,
                      struct capstan_file *handle, char *flags);

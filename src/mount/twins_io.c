@@ -88,11 +88,13 @@ static struct page_bytes part_at(const struct twins *twins,
         bytes->data + at};
 }
 
-/* Copy bytes to their twins. A whole page gets a new one, unless the ticket is 0. */
-static void fill(struct twins *twins, struct twin_file *file,
+/* Copy bytes to their twins. A whole page gets a new one, unless the ticket is 0.
+ * @return false: a new one has found no room. */
+static bool fill(struct twins *twins, struct twin_file *file,
                  const struct page_bytes *bytes, uint64_t ticket)
 {
     struct page_bytes part;
+    bool has_room = true;
 
     for (size_t at = 0; at < bytes->size; at += part.size) {
         struct twin *twin = twin_find(twins, file, bytes->offset + at);
@@ -104,6 +106,7 @@ static void fill(struct twins *twins, struct twin_file *file,
             continue;
         if (is_new)
             twin = twin_need(twins, file, part.offset, ticket);
+        has_room &= twin != NULL || !is_new;
         if (twin == NULL)
             continue;
         memcpy(twin_bytes(twins, twin) + (part.offset - twin->offset),
@@ -113,6 +116,7 @@ static void fill(struct twins *twins, struct twin_file *file,
         else
             twin_touch(twins, twin);
     }
+    return has_room;
 }
 
 /*
@@ -148,26 +152,28 @@ static void doubt_read(struct twins *twins, struct twin_file *file,
     }
 }
 
-void twins_end_read(struct twins *twins, struct twin_io *io,
+bool twins_end_read(struct twins *twins, struct twin_io *io,
                     const struct page_bytes *pages, char *buffer, size_t done,
                     uint64_t limit)
 {
     size_t kept = least(done, limit - least(limit, pages->offset));
+    bool has_room = true;
 
     if (io->file == NULL)
-        return;
+        return true;
     assert(pages->data == buffer || buffer == NULL);
     pthread_mutex_lock(&twins->lock);
     if (buffer != NULL) {
         io->file->is_stale |= !array_is_zero(buffer + kept, done - kept);
         memset(buffer + kept, 0, pages->size - kept);
-        fill(twins, io->file, pages, io->ticket);
+        has_room = fill(twins, io->file, pages, io->ticket);
         doubt_read(twins, io->file, pages);
     }
     DL_DELETE(io->file->reads, io);
     io->file->users--;
     pthread_cond_broadcast(&twins->moved);
     pthread_mutex_unlock(&twins->lock);
+    return has_room;
 }
 
 /*
@@ -244,7 +250,8 @@ void twins_begin_write(struct twins *twins, const struct page_bytes *bytes,
         if (io->is_filled && how == TWINS_PASSING)
             io->passing = passing_part(twins, file, bytes);
         if (io->is_filled)
-            fill(twins, file, bytes, io->passing.end != 0 ? 0 : io->ticket);
+            io->is_filled =
+                fill(twins, file, bytes, io->passing.end != 0 ? 0 : io->ticket);
     }
     pthread_mutex_unlock(&twins->lock);
 }
@@ -301,14 +308,21 @@ struct byte_range twins_end_write(struct twins *twins, struct twin_io *io,
  * Write-backs.
  */
 
-static void warn_whole(struct twin_file *file, const struct page_bytes *part)
+/* True if each page has a twin. One that is written whole could undo others' writes. */
+static bool has_twins(const struct twins *twins, const struct twin_file *file,
+                      const struct page_bytes *bytes)
 {
-    if (!file->has_warned)
+    for (uint64_t at = twins_page_of(twins, bytes->offset);
+         at < bytes->offset + bytes->size; at += twins->page) {
+        if (twin_find(twins, file, at) != NULL)
+            continue;
         log_error(
-            "inode %#llx: the mapped page at %llu is written whole, which "
-            "can undo other clients' writes to it",
-            (unsigned long long)part->ino, (unsigned long long)part->offset);
-    file->has_warned = true;
+            "inode %#llx: the mapped page at %llu has no copy to compare with, "
+            "so its stores are refused: repeat them",
+            (unsigned long long)bytes->ino, (unsigned long long)at);
+        return false;
+    }
+    return true;
 }
 
 /* Set a flag for each byte of one page that a program has changed. */
@@ -343,8 +357,7 @@ static bool hold_twins(struct twins *twins, struct twin_file *file,
                 twin->written = twins->ticket;
             }
         } else if (twin == NULL) {
-            warn_whole(file, &part);
-            memset(flags + at, 1, part.size);
+            memset(flags + at, 0, part.size);
         } else {
             twin->writes++;
             twin_record(twins, twin)->is_stored = true;
@@ -411,7 +424,7 @@ int twins_write_back(struct twins *twins, const struct page_bytes *bytes,
                      struct capstan_file *handle, char *flags)
 {
     struct twin_file *file = twins_lock(twins, bytes->ino);
-    bool is_doubted;
+    bool is_doubted, is_whole;
     int rc;
 
     if (file == NULL) {
@@ -421,6 +434,7 @@ int twins_write_back(struct twins *twins, const struct page_bytes *bytes,
     file->users++;
     file->saved->is_stored = true;
     twins->nbegun++;
+    is_whole = has_twins(twins, file, bytes);
     is_doubted = hold_twins(twins, file, bytes, flags);
     pthread_mutex_unlock(&twins->lock);
     rc = write_flagged(handle, bytes, flags);
@@ -432,5 +446,5 @@ int twins_write_back(struct twins *twins, const struct page_bytes *bytes,
     file->users--;
     pthread_cond_broadcast(&twins->moved);
     pthread_mutex_unlock(&twins->lock);
-    return rc != 0 ? rc : is_doubted;
+    return rc != 0 ? rc : is_whole ? is_doubted : -EIO;
 }

@@ -44,7 +44,6 @@ struct twin_file {
     bool is_inherited;          /* no refresh has followed the last daemon */
     bool is_stale;              /* a twin may differ from the servers */
     bool is_written;            /* by write(2) */
-    bool has_warned;
 };
 
 struct twins {

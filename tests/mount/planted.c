@@ -77,13 +77,13 @@ void __wrap_twins_refresh(struct twins *twins, uint64_t ino, bool has_changed,
                          padded, handle);
 }
 
-/* A page gets no twin, and so is written whole. */
-void __wrap_twins_end_read(struct twins *twins, struct twin_io *io,
+/* A page gets no twin. */
+bool __wrap_twins_end_read(struct twins *twins, struct twin_io *io,
                            const struct page_bytes *pages, char *buffer,
                            size_t done, uint64_t limit)
 {
-    __real_twins_end_read(twins, io, pages,
-                          is_planted("no-twins") ? NULL : buffer, done, limit);
+    return __real_twins_end_read(
+        twins, io, pages, is_planted("no-twins") ? NULL : buffer, done, limit);
 }
 
 static void delay(void)

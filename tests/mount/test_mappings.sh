@@ -37,4 +37,4 @@ for way in ${WAYS:-close-to-open default}; do
         "${ROUNDS:-$((${CAPSTAN_TEST_SHORT:-0} ? 2 : 10))}" "$oracle" "${pair[@]}" ||
         fail "$way: the model: $(cat "$work/mount.log")"
 done
-if grep 'written whole' "$work/mount.log"; then fail "a page had no twin"; fi
+if grep 'has no copy' "$work/mount.log"; then fail "a page had no twin"; fi

@@ -21,4 +21,4 @@ for way in ${WAYS:-default close-to-open}; do
         "${SEEDS:-$((${CAPSTAN_TEST_SHORT:-0} ? 6 : 40))}" "$oracle" "$work/$way.1" "$work/$way.2" ||
         fail "$way: $(cat "$work/mount.log")"
 done
-if grep 'written whole' "$work/mount.log"; then fail "a page had no twin"; fi
+if grep 'has no copy' "$work/mount.log"; then fail "a page had no twin"; fi

@@ -7,7 +7,7 @@ for fault in no-flush own-drops no-compare no-twins early-size; do
     status=0
     said=$(PLANTED=$fault sh "$top_srcdir/tests/mount/test_mappings_model.sh" 2>&1) || status=$?
     [ $status != 77 ] || { echo "$said"; exit 77; }
-    if ! echo "$said" | grep -q 'wrong bytes\|Bus error'; then
+    if ! echo "$said" | grep -q 'wrong bytes\|Bus error\|has no copy'; then
         echo "FAIL: the model misses the fault $fault: $said"
         exit 1
     fi

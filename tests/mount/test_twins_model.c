@@ -554,11 +554,43 @@ static void test_a_shrunk_file_keeps_its_size_and_pages_through_a_restart(void)
     twins_destroy(&sim.twins);
 }
 
+static void test_a_page_without_a_twin_is_neither_cached_nor_written(void)
+{
+    static char page[PAGE_MAX], flags[PAGE_MAX];
+    struct page_bytes bytes = {INO, 0, (size_t)getpagesize(), page};
+    struct twin_io io;
+    struct state state;
+
+    memset(&sim, 0, sizeof(sim));
+    CU_ASSERT_EQUAL_FATAL(state_create(BYTES_MIN, &state), 0);
+    state.parts[PART_TWINS].capacity = 1;
+    sim.twins = twins_create(&(struct twins_config){NULL, &state});
+    CU_ASSERT_FATAL(sim.twins != NULL && twins_restore(sim.twins) == 0);
+    twins_open(sim.twins, &(struct twin_opening){INO, 2 * bytes.size, FILE_END,
+                                                 .is_fresh = true});
+    for (unsigned i = 0; i < 2; i++) {
+        bytes.offset = i * bytes.size;
+        twins_begin_read(sim.twins, &bytes, &io);
+        CU_ASSERT_EQUAL(
+            twins_end_read(sim.twins, &io, &bytes, page, bytes.size, FILE_END),
+            i == 0);
+    }
+    twins_begin_write(sim.twins, &bytes, TWINS_CACHED, &io);
+    CU_ASSERT_EQUAL(twins_end_write(sim.twins, &io, &bytes, true).end,
+                    2 * bytes.size);
+    page[0] = 1;
+    CU_ASSERT_EQUAL(twins_write_back(sim.twins, &bytes, NULL, flags), -EIO);
+    CU_ASSERT(array_is_zero(flags, bytes.size));
+    twins_close(sim.twins, INO);
+    twins_destroy(&sim.twins);
+}
+
 int main(void)
 {
     static const struct unit_test tests[] = {
         UNIT_TEST(
             test_a_shrunk_file_keeps_its_size_and_pages_through_a_restart),
+        UNIT_TEST(test_a_page_without_a_twin_is_neither_cached_nor_written),
         UNIT_TEST(test_no_order_of_steps_loses_a_store_or_undoes_a_write),
     };
 
