@@ -11,7 +11,7 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from typing import Callable
 
-from commit_gate import HERE, PATIENCE_SEC
+from commit_gate import HERE, LOG, PATIENCE_SEC
 from commit_lib import RECORDS, Case, Files, die, fresh, inside, plain, read, write
 
 NAMES = ["a b", " ", "ends in a blank ", "100%", "%41", "%", "-", "--delete", "+", "é ü", "模型",
@@ -217,6 +217,24 @@ class People(Case):
             self.assertEqual(followed.read(), "")
             self.assertTrue(os.path.samestat(os.fstat(followed.fileno()), os.stat(followed.name)))
         self.next_job({**OLD, "log": seen, "latest": "\0half"})
+
+    def test_a_log_with_a_dead_tail_is_no_origin(self) -> None:
+        """The next watcher cuts the tail off. An export that died in such a cut has left the log
+        its old size, but not its old time."""
+        self.export(OLD)
+        write(self.out, {"log": "2\n"}, "a")
+        for step in itertools.count(1):
+            self.assertLess(step, 100)
+            self.export_until(step, die)
+            if (self.kept / "log").read_text() != OLD["log"]:
+                break
+        os.truncate(self.kept / "log", len(OLD["log"]))
+        self.out = self.stage_in("--on-demand")
+        with self.watching("--on-demand"):
+            write(self.out, {"new": "1"})
+            self.commit()
+        self.next_job({**OLD, "new": "1"})
+        self.assertNotIn("left out", LOG.read_text())
 
     def test_the_repository_s_directories_have_their_times(self) -> None:
         write(self.out, OLD)

@@ -92,6 +92,7 @@ static void show_file(struct view *view, const struct commit_entry *entry,
                       struct fs_entry stored)
 {
     struct inventory *hidden = &view->sync->staging->hidden;
+    const struct commit_entry *intended = find_intended(view, entry->key);
     const char *key = stored.key;
     struct item *item;
 
@@ -100,7 +101,9 @@ static void show_file(struct view *view, const struct commit_entry *entry,
         return;
     }
     stored.key = entry->key;
-    stored.is_prefix = stored.size > entry->size;
+    /* The next export cuts a dead one's tail off, even an empty one, and sets the time. */
+    stored.is_prefix = stored.size > entry->size ||
+                       (intended != NULL && intended->step == STEP_APPEND);
     stored.size = entry->size;
     if (view->sync->from->ops->is_flat)
         stored.mode = entry->mode;
