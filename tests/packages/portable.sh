@@ -56,6 +56,8 @@ use_tarball() {
     say "the tarball"
     tar -xf "$made"/capstan-*.tar.gz -C "$root/opt/capstan" --strip-components=1
     needs_glibc 2.28 "$root"/opt/capstan/{sbin/capstan-*,bin/capstan,lib/*.so*,lib/capstan/*.so*}
+    ! grep -aoE "$made/libraries/(bin|etc|var|lib/pkcs11)[[:print:]]*" "$root"/opt/capstan/lib/capstan/*.so* ||
+        fail "a library looks for files in the build's directory"
     inside "PATH=/opt/capstan/bin:\$PATH
         capstan up --servers 2 --targets 1 --wait 300
         capstan put data /
