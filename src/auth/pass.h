@@ -49,7 +49,7 @@ struct pass {
 
 /**
  * Return a file pass's turn: the highest sequence number with which the owner
- * may change the state of the file's columns. From level 2 on, `gid` holds it,
+ * may change the state of the file's columns. `gid` holds it,
  * as the home has issued it, or 0 while the file is coded.
  */
 static inline uint32_t pass_turn(const struct pass *pass)

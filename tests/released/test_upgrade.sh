@@ -163,6 +163,7 @@ goes_on "after the finish"
 upgrade 1 "is no capstan-server" servers --program /bin/true
 leaves old "s2" servers --program "$old_server" s2
 goes_on "after a server has gone back within the level"
+upgrade 1 "server s2 still runs release $PREVIOUS_RELEASE" finish
 
 install_library "$top_builddir"
 on h4 0 "" "$capstan" mount --upgrade "$work/mnt"

@@ -261,18 +261,21 @@ static int check_servers(struct capstan_session *session,
 {
     char text[RELEASE_TEXT_MAX];
 
-    for (size_t i = 0; i < releases->nservers; i++) {
-        const struct capstan_server_release *server = &releases->servers[i];
-
-        if (server->release != 0 && server->level_max < LEVEL_MAX)
-            return cli_fail(session, -ENOTSUP,
-                            "server %s still runs release %s", server->server,
-                            release_text(server->release, text));
-        if (server->is_silent)
+    for (size_t i = 0; i < releases->nservers; i++)
+        if (releases->servers[i].is_silent)
             return cli_fail(session, -EHOSTDOWN,
                             "server %s does not answer, so its release is not "
                             "known",
-                            server->server);
+                            releases->servers[i].server);
+    for (size_t i = 0; i < releases->nservers; i++) {
+        const struct capstan_server_release *server = &releases->servers[i];
+
+        if (server->release != 0 &&
+            (server->level_max < LEVEL_MAX ||
+             server->release / 1000 < release_number() / 1000))
+            return cli_fail(session, -ENOTSUP,
+                            "server %s still runs release %s", server->server,
+                            release_text(server->release, text));
     }
     if (releases->nunserved > 0)
         return cli_fail(session, -EHOSTDOWN, "%zu targets are not served",
