@@ -196,8 +196,8 @@ def only_dense_lookups_fetch_pages() -> None:
     wait_for_grants()
     dense = stat_all("dense-parent/d", os.listdir(f"{CACHED}/dense-parent/d"))
     names = os.listdir(f"{CACHED}/sparse-parent/d")[1000:]  # The first page has attributes.
-    stat_all("sparse-parent/d", [name for name in names if name.startswith("11")])
-    others = stat_all("sparse-parent/d", [name for name in names if name < "11"][:30])
+    stat_all("sparse-parent/d", [name for name in names if int(name) % 16 == 0])
+    others = stat_all("sparse-parent/d", [name for name in names if int(name) % 16 == 8][:30])
     print(f"2,000 stats of a listing: {dense} requests; 30 after a search: {others}")
     assert dense < 100 and others >= 30
 
