@@ -226,7 +226,8 @@ static void settle(struct srv_target *target)
     }
     if (target->has_failed || !srv_target_is_idle(target))
         return;
-    record_end(&target->record, target->identity_fd);
+    if (!target->has_failed_sync)
+        record_end(&target->record, target->identity_fd);
     if (target->record.file == NULL && syncfs(target->identity_fd) == 0) {
         sums_keep_flushed(target->objects);
         turn_until(target, is_synced, NULL,

@@ -35,6 +35,7 @@
 #include "server/copies/data/forward.h"
 #include "server/copies/secondary.h"
 #include "server/data/data.h"
+#include "server/device/failure_mark.h"
 #include "server/device/identity.h"
 #include "server/mounts/grants.h"
 #include "server/mounts/mounts.h"
@@ -128,11 +129,37 @@ static int claim_directory(struct srv_target *target,
     return rc;
 }
 
+/* Return a number that changes when this copy may have lost unsynced data, or 0
+ * if that cannot be told. */
+static uint64_t cache_number(const struct srv_target_config *config)
+{
+    return config->machine != 0 ? config->machine + config->failure : 0;
+}
+
+/* The checksum layer fails the object's syncs while it runs. Its successor cannot,
+ * and begins a new epoch instead. */
+static void note_failed_sync(void *ctx)
+{
+    struct srv_target *target = ctx;
+    struct srv_target_config *config = &target->config;
+
+    if (target->has_failed_sync)
+        return;
+    target->has_failed_sync = true;
+    config->failure = config->boot;
+    if (!config->is_simulated)
+        failure_mark_leave(
+            cluster_copy(config->cluster, config->target, config->copy)->directory,
+            config->machine, config->failure);
+}
+
 static int open_checked(struct srv_target *target,
                         const struct obj_config *config)
 {
     struct sums_config sums = {
         .clock = target->clock,
+        .note_failed_sync = note_failed_sync,
+        .ctx = target,
         .packs = true,
         .is_for_slices = slices_target(target->config.cluster,
                                        target->config.target) != NULL,
@@ -381,7 +408,7 @@ static uint64_t epoch_of(const struct srv_target *target)
 {
     if (target->record.file != NULL)
         return target->record.state.view.epoch;
-    return target->config.machine != 0 ? target->config.machine
+    return target->config.machine != 0 ? cache_number(&target->config)
                                        : target->config.boot;
 }
 
@@ -455,7 +482,7 @@ static int open_record(struct srv_target *target,
          (!is_simulated && target->cluster->etcd_count == 0)))
         return is_simulated
                    ? 0
-                   : record_go_alone(self->directory, target->config.machine);
+                   : record_go_alone(self->directory, cache_number(&target->config));
     if (!target->config.is_simulated && target->cluster->etcd_count == 0) {
         log_error("target %u has copies: the cluster file must say by `etcd:` "
                   "where etcd decides which one serves",
@@ -464,7 +491,7 @@ static int open_record(struct srv_target *target,
     }
     return record_open(&target->record,
                        target->config.is_simulated ? NULL : self->directory,
-                       target->config.record, target->config.machine);
+                       target->config.record, cache_number(&target->config));
 }
 
 static int open_copies(struct srv_target *target)

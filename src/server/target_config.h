@@ -50,6 +50,7 @@ struct srv_target_config {
     uint64_t restored;  /* when, by its mark (map/run_mark.h); 0: it has none */
     uint64_t boot;      /* differs at each start, not 0 */
     uint64_t machine;   /* differs at each start of the machine; 0: unknown */
+    uint64_t failure;   /* differs after each failed sync since then; 0: none */
     uint64_t client; /* who we are when we call other targets: random, not 0 */
     const struct auth_secret *secret; /* borrowed; NULL with `auth: none` */
     const struct auth_driver *auth;   /* credentials; NULL: auth_munge */

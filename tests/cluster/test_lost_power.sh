@@ -30,6 +30,14 @@ wait_for() {
     done
 }
 
+# Fail a sync that is none of the waiting program's, as the cleaner's can be.
+fail_a_sync() {
+    for target in "$root"/s?/t?; do echo "sync EIO" >"$target/faults"; done
+    head -c 300000 /dev/zero >"$work/zeros"
+    gives 1 "Input/output error" put "$work/zeros" /failed
+    rm "$root"/s?/t?/faults
+}
+
 # between ok|lost COMMAND...: kill a server when the command has written, start
 # it again, on the same machine or a new one, and let the command go on.
 between() {
@@ -39,8 +47,9 @@ between() {
     "$@" >"$work/out" 2>&1 &
     background=$!
     wait_for "$work/written"
+    [ -z "${has_bad_disk-}" ] || fail_a_sync
     kill -9 "$(server_pid s1)" "$(server_pid s2)"
-    if [ "$what" = lost ]; then machine_up; else servers_up; fi
+    if [ "$what" = lost ] && [ -z "${has_bad_disk-}" ]; then machine_up; else servers_up; fi
     touch "$work/go"
     wait "$background" || fail "$what: $*: $(cat "$work/out")"
     background=
@@ -129,6 +138,15 @@ for what in ok lost; do
     done
     between $what preloaded python3 "$work/posix.py" /capstan/preload "$work" \
         $what
+done
+# After a failed sync, one restart of the server counts as the machine's. The second
+# time, the disk does not take the mark.
+for has_bad_disk in yes "" yes ""; do
+    what=${has_bad_disk:+lost}
+    between "${what:-ok}" preloaded python3 "$work/posix.py" /capstan/preload "$work" "$what"
+    [ -n "$has_bad_disk" ] || for mark in "$root"/s?/t?/failure; do
+        rm -r "$mark" && mkdir "$mark"
+    done
 done
 between lost mpi 3 "$top_builddir/tests/cluster/lost_power" capstan:/closed \
     "$work" closed

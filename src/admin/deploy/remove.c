@@ -40,13 +40,13 @@ static int remove_tree(const char *path)
     return nftw(path, remove_entry, TREE_FDS, FTW_DEPTH | FTW_PHYS | FTW_MOUNT);
 }
 
-/* Delete a target's directory, and the mark that a server leaves beside a
- * mounted one. */
+/* Delete a target's directory, and the marks that a server leaves beside it. */
 static int remove_target(const char *path)
 {
     if (remove_tree(path) != 0)
         return -1;
     unlink(FORMATTED("%s.mount", path));
+    unlink(FORMATTED("%s.failure", path));
     return 0;
 }
 

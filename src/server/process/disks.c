@@ -75,8 +75,8 @@ static bool delete_tree(int parent_fd, const char *name, unsigned depth,
 static bool delete_copy(const char *directory, uint64_t until_ns)
 {
     static const char *const parts[] = {
-        "/objects", "/names",          "/names.mark", "/copies",
-        "/target",  ("/" STORED_NAME), ".mount"};
+        "/objects",        "/names", "/names.mark", "/copies", "/target",
+        ("/" STORED_NAME), ".mount", "/failure",    ".failure"};
 
     for (size_t i = 0; i < sizeof(parts) / sizeof(parts[0]); i++) {
         if (!delete_tree(AT_FDCWD, FORMATTED("%s%s", directory, parts[i]), 0,

@@ -15,6 +15,7 @@
 #include "base/rng.h"
 #include "map/run_mark.h"
 #include "map/stored.h"
+#include "server/device/failure_mark.h"
 #include "server/device/mount.h"
 #include "server/device/uncache.h"
 #include "server/target.h"
@@ -245,7 +246,8 @@ static int open_target(struct target_thread *thread)
     if (rc != 0)
         return rc;
     config.restored = marks.restored;
-    if (thread->nfailures > 0)
+    config.failure = failure_mark_read(thread->self->directory, config.machine);
+    if (thread->nfailures > 0 || config.failure != 0)
         uncache(thread->self->directory);
     numa_pin_thread(numa_node_of_path(thread->self->directory));
     rc = srv_target_create(&config, &thread->target);

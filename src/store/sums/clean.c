@@ -187,7 +187,7 @@ void sums_make_durable(struct sum_op *op)
 static void clean_bytes_synced(struct sum_op *op)
 {
     if (op->rc != 0)
-        object_set_lost(op->store, op->object, true);
+        object_sync_failed(op);
     clean_units(op);
 }
 

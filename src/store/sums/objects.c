@@ -112,3 +112,15 @@ void object_set_lost(struct sums_store *store, struct sum_object *object,
               "the server is started anew",
               store->nlost - 1);
 }
+
+/* Other codes say that the sync was not tried, so that nothing is lost. */
+void object_sync_failed(const struct sum_op *op)
+{
+    const struct sums_config *config = &op->store->config;
+
+    object_set_lost(op->store, op->object, true);
+    if (config->note_failed_sync != NULL &&
+        (op->rc == -EIO || op->rc == -ENOSPC || op->rc == -EDQUOT ||
+         op->rc == -EROFS))
+        config->note_failed_sync(config->ctx);
+}

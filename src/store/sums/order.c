@@ -289,7 +289,7 @@ static void stat_start(struct sum_op *op)
 static void sync_done(struct sum_op *op)
 {
     if (op->rc != 0) {
-        object_set_lost(op->store, op->object, true);
+        object_sync_failed(op);
     } else {
         op->object->synced = op->writes + 1;
         record_raise(op->store, op->object, op->size);

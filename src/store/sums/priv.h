@@ -288,6 +288,8 @@ struct sum_object *object_find(struct sums_store *store, uint64_t ino);
 struct sum_object *object_get(struct sums_store *store, uint64_t ino);
 /** Forget an object that nobody is at. */
 void object_drop(struct sums_store *store, struct sum_object *object);
+/** The operation's sync of the object's bytes has failed with op->rc. */
+void object_sync_failed(const struct sum_op *op);
 /** A sync failed, or what it failed for is gone. */
 void object_set_lost(struct sums_store *store, struct sum_object *object,
                      bool is_lost);

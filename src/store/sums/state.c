@@ -212,7 +212,7 @@ static void bytes_synced(struct sum_op *op)
     struct sum_object *object = op->object;
 
     if (op->rc != 0) {
-        object_set_lost(op->store, object, true);
+        object_sync_failed(op);
         mark_end(op);
         return;
     }

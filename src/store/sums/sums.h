@@ -91,6 +91,9 @@ struct sums_config {
     const struct clock *clock; /* borrowed */
     struct sums_others others;
     struct sums_ledger ledger;
+    /* The device has failed a sync; called before any caller hears of it. Or NULL. */
+    void (*note_failed_sync)(void *ctx);
+    void *ctx;
     bool packs;                /* the store below has packs for small objects */
     bool is_for_slices;        /* only sealed objects are read; their sums are
                                   durable with the seal, and never made anew */
