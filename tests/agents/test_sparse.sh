@@ -82,8 +82,12 @@ fills_returning_copy() {
     done
     truncate -s $((2 * middle + 5)) "$work/mnt/sparse" || fail truncate
     "$capstan" umount "$work/mnt" || fail umount
+    gives 1 "target 2: the copy on server s2 was not checked" scrub
+    scrubs 1 "[(it['skipped_copies'], it['is_complete']) for it in targets] == [(['s2'], False)] * 2"
+    gives 4 "target 1: skipped: the copy on server s2 was not checked" fsck
     cluster_up
     soon "$capstan" status
+    gives 0 " 0 problems" fsck
     wait_clean
     scrubs 0 "damaged == 0 and mended == 0 and bytes >= 3 << 20"
 }

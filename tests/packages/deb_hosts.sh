@@ -188,6 +188,7 @@ grep -q "h2): .* started anew after changes that had not been synced" $home/unsy
 user h3 'grep -x "from h3" /mnt/data/moved'
 on h3 umount /mnt
 on h4 umount /mnt
+until_true on h4 capstan status || fail "the copies on h2 do not get in sync"
 on h4 capstan fsck
 on h4 capstan scrub --quiet
 

@@ -179,4 +179,5 @@ for pid in $loads; do
 done
 cat "$work"/job-*.log
 on h4 0 "" "$capstan" umount "$work/mnt"
-on h4 0 "" "$capstan" fsck --root "$root"
+on h4 4 "skipped: the copy on server s3" "$capstan" fsck --root "$root"
+! grep "^target" "$work/said" | grep -v "skipped: the copy on server s3" || fail "fsck"

@@ -1,12 +1,18 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 #include "admin/placement/copy_status.h"
 
+#include <errno.h>
 #include <stdio.h>
 #include <string.h>
 
 #include <capstan/cluster.h>
 
+#include "base/mem.h"
+#include "base/thread.h"
 #include "console/tool.h"
+
+constexpr uint64_t CATCH_UP_NS = 5 * NS_PER_SEC;
+constexpr uint64_t LOOK_NS = 100 * NS_PER_MS;
 
 /* Fill in the state of a target's only copy: if it answers, it is the primary
  * and in sync. */
@@ -69,6 +75,45 @@ int copy_status_ask(struct capstan_session *session, uint16_t target,
     if (n > 1 && status->nsynced < n && status->leader != NULL)
         look_counters(session, status);
     return 0;
+}
+
+/* @return false if a copy may still catch up. */
+static bool add_skipped(const struct capstan_copies *seen, bool may_wait,
+                        struct skipped_copies *skipped)
+{
+    for (size_t i = 0; seen->count > 1 && i < seen->count; i++) {
+        const struct capstan_copy *copy = &seen->copies[i];
+
+        if (copy_is_synced(copy) || skipped->servers[copy->copy] != NULL)
+            continue;
+        if (may_wait && copy->state != CAPSTAN_COPY_AWAY)
+            return false;
+        skipped->servers[copy->copy] = copy->server;
+    }
+    return true;
+}
+
+int copy_status_add_skipped(struct capstan_session *session,
+                            struct skipped_copies *list, size_t n)
+{
+    struct capstan_copies *seen = mem_calloc(n, sizeof(*seen));
+    uint64_t until_ns = tool_now_ns() + CATCH_UP_NS;
+    int rc = -ENOMEM;
+
+    for (size_t i = 0; seen != NULL && i < n; i++)
+        seen[i].target = list[i].target;
+    while (seen != NULL &&
+           (rc = capstan_cluster_copies(session, seen, n)) == 0) {
+        bool may_wait = tool_now_ns() < until_ns, is_over = true;
+
+        for (size_t i = 0; i < n; i++)
+            is_over &= add_skipped(&seen[i], may_wait, &list[i]);
+        if (is_over)
+            break;
+        thread_sleep(LOOK_NS);
+    }
+    free(seen);
+    return rc;
 }
 
 const struct capstan_copy *copy_status_find(const struct copy_status *status,

@@ -26,6 +26,21 @@ struct copy_status {
 int copy_status_ask(struct capstan_session *session, uint16_t target,
                     struct copy_status *status_out);
 
+/* The copies of a target that a scrub or a check has skipped. */
+struct skipped_copies {
+    uint16_t target;
+    const char *servers[CAPSTAN_COPIES_MAX]; /* by number; NULL: not skipped */
+};
+
+#define SKIPPED_COPY_TEXT                                                      \
+    "the copy on server %s was not checked, since it is away or not in sync: " \
+    "repeat this when `capstan status` shows it in sync"
+
+/** Add the copies that are not in sync now. Those that answer get some seconds
+ *  to catch up. @return as capstan_cluster_copies(). */
+int copy_status_add_skipped(struct capstan_session *session,
+                            struct skipped_copies *list, size_t n);
+
 /** The copy with this number, or on this server; NULL: there is none. */
 const struct capstan_copy *copy_status_find(const struct copy_status *status,
                                             unsigned copy);

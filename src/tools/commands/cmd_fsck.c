@@ -11,6 +11,9 @@
 
 #include <capstan/check.h>
 
+#include "admin/ec/targets.h"
+#include "admin/placement/copy_status.h"
+#include "base/mem.h"
 #include "console/json.h"
 #include "console/options.h"
 #include "console/show.h"
@@ -48,7 +51,7 @@ static void show_progress(void *ctx, uint64_t records)
     fflush(stderr);
 }
 
-static void print_text(const struct capstan_problem *problem)
+static void print_text(const struct capstan_problem *problem, const char *path)
 {
     printf("target %u: %s", problem->target, problem->name);
     if (problem->ino != 0)
@@ -56,13 +59,14 @@ static void print_text(const struct capstan_problem *problem)
     if (problem->dir != 0)
         printf(": name \"%s\" in %016" PRIx64, SHOW_PLAIN(problem->text),
                problem->dir);
-    if (*capstan_problem_path(problem) != '\0')
-        printf(": %s", SHOW_PLAIN(capstan_problem_path(problem)));
+    if (*path != '\0')
+        printf(": %s", SHOW_PLAIN(path));
     printf(": %s%s\n", problem->prose,
            problem->is_repaired ? " (repaired)" : "");
 }
 
-static void print_json(struct json *json, const struct capstan_problem *problem)
+static void print_json(struct json *json, const struct capstan_problem *problem,
+                       const char *path)
 {
     json_open(json, NULL, '{');
     json_text(json, "problem", problem->name);
@@ -70,21 +74,42 @@ static void print_json(struct json *json, const struct capstan_problem *problem)
     json_number(json, "inode", problem->ino);
     json_number(json, "directory", problem->dir);
     json_text(json, "name", problem->text);
-    json_text(json, "path", capstan_problem_path(problem));
+    json_text(json, "path", path);
     json_text(json, "meaning", problem->prose);
     json_bool(json, "repaired", problem->is_repaired);
     json_close(json, '}');
 }
 
-static void show_problem(void *ctx, const struct capstan_problem *problem)
+static void print_problem(struct wish *wish, const struct capstan_problem *problem,
+                          const char *path)
 {
-    struct wish *wish = ctx;
-
     clear_progress(wish);
     if (wish->is_json)
-        print_json(&wish->json, problem);
+        print_json(&wish->json, problem, path);
     else
-        print_text(problem);
+        print_text(problem, path);
+}
+
+static void show_problem(void *ctx, const struct capstan_problem *problem)
+{
+    print_problem(ctx, problem, capstan_problem_path(problem));
+}
+
+/* @return how many there are. */
+static unsigned show_skipped(struct wish *wish, const struct skipped_copies *skipped)
+{
+    char prose[CAPSTAN_ERROR_TEXT_MAX];
+    const struct capstan_problem problem = {
+        .name = "skipped", .prose = prose, .target = skipped->target, .text = ""};
+    unsigned count = 0;
+
+    for (unsigned i = 0; i < CAPSTAN_COPIES_MAX; i++)
+        if (skipped->servers[i] != NULL) {
+            snprintf(prose, sizeof(prose), SKIPPED_COPY_TEXT, skipped->servers[i]);
+            print_problem(wish, &problem, "");
+            count++;
+        }
+    return count;
 }
 
 static int verdict(const struct capstan_check_counts *counts)
@@ -113,7 +138,10 @@ static void print_counts(struct wish *wish,
     json_end(&wish->json);
 }
 
-static int check(struct capstan_session *session, struct wish *wish)
+/* Servers skip a copy that is not in sync, so the copies are looked at before and
+ * afterwards. */
+static int check(struct capstan_session *session, struct wish *wish,
+                 struct skipped_copies *skipped, size_t ntargets)
 {
     struct capstan_check_counts counts = {0};
     struct capstan_check_options options = {
@@ -127,15 +155,37 @@ static int check(struct capstan_session *session, struct wish *wish)
         json_start(&wish->json);
         json_open(&wish->json, "problems", '[');
     }
-    if (capstan_check_with(session, &options,
+    if (copy_status_add_skipped(session, skipped, ntargets) != 0 ||
+        capstan_check_with(session, &options,
                            wish->frees_stray ? CAPSTAN_CHECK_FREE_STRAY : 0,
-                           &counts) != 0) {
+                           &counts) != 0 ||
+        copy_status_add_skipped(session, skipped, ntargets) != 0) {
         clear_progress(wish);
         tool_session_error(session, "fsck");
         return FSCK_FAILED;
     }
+    for (size_t i = 0; i < ntargets; i++)
+        counts.problems += show_skipped(wish, &skipped[i]);
     print_counts(wish, &counts);
     return verdict(&counts);
+}
+
+static int check_all(struct capstan_session *session, struct wish *wish)
+{
+    struct cluster *map = ec_current_map(session);
+    struct skipped_copies *skipped =
+        map != NULL ? mem_calloc(map->ntargets, sizeof(*skipped)) : NULL;
+    int rc = FSCK_FAILED;
+
+    for (unsigned i = 0; skipped != NULL && i < map->ntargets; i++)
+        skipped[i].target = map->target_ids[i];
+    if (skipped != NULL)
+        rc = check(session, wish, skipped, map->ntargets);
+    else
+        tool_error("fsck", "out of memory");
+    free(skipped);
+    cluster_destroy(&map);
+    return rc;
 }
 
 int cmd_fsck(const struct tool_command *command, int argc, char **argv)
@@ -161,7 +211,7 @@ int cmd_fsck(const struct tool_command *command, int argc, char **argv)
     }
     if (tool_session_open(&wish.place, &session) != TOOL_OK)
         return FSCK_FAILED;
-    rc = check(session, &wish);
+    rc = check_all(session, &wish);
     capstan_session_close(&session);
     return rc;
 }

@@ -2,7 +2,8 @@
 /*
  * capstan scrub: every block of every target is read and compared with its sum.
  * What does not fit is mended from another copy of the target. A report of the
- * rest, and the paths of those files; status 1 if there is anything, or if a target could not be looked at.
+ * rest, and the paths of those files; status 1 if there is anything, or if a target or
+ * a copy could not be looked at.
  */
 #include <inttypes.h>
 #include <stdio.h>
@@ -11,6 +12,7 @@
 #include <capstan/cluster.h>
 
 #include "admin/ec/targets.h"
+#include "admin/placement/copy_status.h"
 #include "base/mem.h"
 #include "base/thread.h"
 #include "console/json.h"
@@ -34,6 +36,7 @@ struct options {
 struct totals {
     uint64_t objects, bytes, bad, mended, failed;
     uint64_t missing; /* slices */
+    uint64_t partial; /* targets of which a copy was skipped */
     struct found_path *files; /* that are damaged */
     size_t nfiles, files_room;
 };
@@ -108,32 +111,61 @@ static void tell_files(struct json *json, const struct totals *totals)
         json_close(json, ']');
 }
 
-/* @return 0 or the code of the call that failed. */
+/* @return true if there are any. */
+static bool tell_skipped(struct json *json, const struct skipped_copies *skipped)
+{
+    bool has_any = false;
+
+    if (json != NULL)
+        json_open(json, "skipped_copies", '[');
+    for (unsigned i = 0; i < CAPSTAN_COPIES_MAX; i++) {
+        if (skipped->servers[i] == NULL)
+            continue;
+        has_any = true;
+        if (json != NULL)
+            json_text(json, NULL, skipped->servers[i]);
+        else
+            printf("target %u: " SKIPPED_COPY_TEXT "\n", skipped->target,
+                   skipped->servers[i]);
+    }
+    if (json != NULL)
+        json_close(json, ']');
+    return has_any;
+}
+
+/* A server skips a copy that is not in sync, so the copies are looked at before,
+ * once a second, and afterwards. @return 0 or the code of the call that failed. */
 static int scrub_target(struct capstan_session *session,
                         const struct options *options,
-                        const struct capstan_target *target, struct json *json,
+                        struct skipped_copies *skipped, struct json *json,
                         struct progress *progress, struct capstan_scrub *scrub,
                         struct totals *totals)
 {
     struct capstan_scrub_bad bad[BAD_MAX];
     uint64_t start_ns = tool_now_ns();
-    uint64_t before;
+    uint64_t before, look_ns = 0;
     size_t n;
     int rc;
 
     while (!scrub->is_done && !tool_interrupted()) {
+        if (tool_now_ns() >= look_ns) {
+            rc = copy_status_add_skipped(session, skipped, 1);
+            if (rc != 0)
+                return rc;
+            look_ns = tool_now_ns() + NS_PER_SEC;
+        }
         before = scrub->bytes;
-        rc = capstan_target_scrub(session, target->id, BUDGET, scrub, bad,
+        rc = capstan_target_scrub(session, skipped->target, BUDGET, scrub, bad,
                                   BAD_MAX, &n);
         if (rc != 0)
             return rc;
         totals->mended += capstan_scrub_mended(session);
-        tell(json, target->id, bad, n);
+        tell(json, skipped->target, bad, n);
         keep_files(totals, bad, n);
         progress_add(progress, scrub->bytes - before);
         keep_rate(options->rate, start_ns, scrub->bytes);
     }
-    return 0;
+    return copy_status_add_skipped(session, skipped, 1);
 }
 
 static void scrub_one(struct capstan_session *session,
@@ -142,23 +174,28 @@ static void scrub_one(struct capstan_session *session,
                       struct totals *totals)
 {
     struct capstan_scrub scrub = {0};
-    const struct capstan_target target = {.id = id};
+    struct skipped_copies skipped = {.target = id};
     uint64_t mended_before = totals->mended;
     int rc;
 
     if (json != NULL) {
         json_open(json, NULL, '{');
-        json_number(json, "id", target.id);
+        json_number(json, "id", id);
         json_open(json, "damaged", '[');
     }
-    rc = scrub_target(session, options, &target, json, progress, &scrub,
+    rc = scrub_target(session, options, &skipped, json, progress, &scrub,
                       totals);
     totals->objects += scrub.objects;
     totals->bytes += scrub.bytes;
     totals->bad += scrub.bad;
+    if (json != NULL)
+        json_close(json, ']');
+    if (rc == 0 && tell_skipped(json, &skipped)) {
+        scrub.is_done = false;
+        totals->partial++;
+    }
     totals->failed += rc != 0 || !scrub.is_done;
     if (json != NULL) {
-        json_close(json, ']');
         json_number(json, "objects", scrub.objects);
         json_number(json, "bytes", scrub.bytes);
         json_number(json, "mended", totals->mended - mended_before);
@@ -220,6 +257,8 @@ static void scrub_all(struct capstan_session *session, const struct cluster *map
         printf(", %" PRIu64 " mended from other copies%s", totals->mended, map->nslice_targets > 0 ? " or slices" : "");
     if (totals->missing > 0)
         printf(", %" PRIu64 " missing slices to be rebuilt", totals->missing);
+    if (totals->partial > 0)
+        printf("; copies of %" PRIu64 " targets were not checked", totals->partial);
     putchar('\n');
 }
 
