@@ -52,3 +52,12 @@ cluster_up
 is_lost /killed
 gives 0 "" rm -r /tree /killed
 soon "$capstan" status
+
+echo "the size of a file that has lost its end, before anything reads it"
+gives 0 "" put "$work/tree/packed" /cut
+gives 0 "" down --root "$root"
+truncate -s 1234 "$(find "$root"/s1 -path '*/objects/??/*' -type f -size 5000c)" || fail "no object"
+cluster_up
+gives 0 " 5000 " ls -l /
+gives 0 "5000" stat /cut
+is_lost /cut

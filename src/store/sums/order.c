@@ -141,14 +141,18 @@ static void empty_after_header(struct sum_op *op)
         op_end(op, 0);
 }
 
-static void empty_after_record(struct sum_op *op)
+/* Without the record, a load decides: a clean header may do instead. */
+static void stat_after_record(struct sum_op *op)
 {
-    if (op->rc != 0)
-        op_end(op, 0);
-    else if (op->object->recorded > 0)
+    bool is_doubtful = op->rc != 0 || op->user->size_out < op->object->recorded;
+
+    op->rc = 0;
+    if (is_doubtful)
         repeat_loaded(op);
-    else
+    else if (op->user->size_out == 0)
         header_read_start(op, empty_after_header);
+    else
+        op_end(op, 0);
 }
 
 /* Return a size that the object has for sure, as far as memory knows. */
@@ -168,9 +172,9 @@ static bool has_shrunk(struct sum_op *op, uint64_t size)
 }
 
 /*
- * Complete an operation that was passed down. A STAT of an empty object also
- * checks record and header for a loss or a release, since no read would ever
- * find it.
+ * Complete an operation that was passed down. A STAT of an unloaded object also
+ * checks the record for a loss. That of an empty one checks the header too, for a
+ * loss or a release, since no read would ever find it.
  */
 static void pass_done(struct sum_op *op)
 {
@@ -184,8 +188,8 @@ static void pass_done(struct sum_op *op)
         tell_loss(op);
     else if (is_stat && has_shrunk(op, io->size_out))
         repeat_loaded(op);
-    else if (is_stat && io->size_out == 0 && !op->object->is_loaded)
-        record_load(op, empty_after_record);
+    else if (is_stat && !op->object->is_loaded)
+        record_load(op, stat_after_record);
     else
         op_end(op, io->result);
 }
