@@ -17,7 +17,7 @@ uint64_t hash_name(uint64_t parent, const char *name, size_t len);
 
 /**
  * Where an entry stands in the listing of its directory: 60 bits, at least 16.
- * Two names of one directory that share a place are as good as impossible.
+ * Names of one directory can share a place.
  */
 static inline uint64_t hash_place(uint64_t hash)
 {

@@ -10,6 +10,9 @@
  * first pages of several targets are asked for at once. A splitting directory is
  * listed by place alone: each part's last page tells where the next part begins.
  *
+ * Names that share a place come in one page. Each takes from its cookie the number of
+ * those that follow it, so a seek gets them all again, and skips those before.
+ *
  * Possible failure modes are: entries that come and go meanwhile (seen or not
  * seen, each at most once); a target that does not answer (the listing ends in
  * its error: never a silent part); a page that is not the last and yet empty
@@ -55,6 +58,8 @@ struct capstan_dir {
     unsigned behind;     /* then, in a splitting directory: the next slot */
     bool is_within;      /* a page of that directory's part was read */
     uint64_t place;      /* of the last entry; 0: before the first */
+    uint64_t next_place; /* of the entry at `next`; 0: not known */
+    uint64_t sought;     /* entries up to this cookie are skipped */
     char name[NAME_LEN_MAX + 1]; /* of the last entry */
     enum capstan_state state;      /* of the last entry */
     bool lacks_xattrs;           /* likewise */
@@ -145,6 +150,7 @@ static void set_page(struct capstan_dir *dir, const uint8_t *bytes, size_t len,
         memcpy(dir->page, bytes, len);
     dir->page_len = len;
     dir->next = dir->page;
+    dir->next_place = 0;
     dir->is_end = is_end;
 }
 
@@ -299,6 +305,33 @@ static void next_target(struct capstan_dir *dir)
     dir->place = 0;
 }
 
+/* Return the place of the page's entry at `at`, which begins with its name's length
+ * and the name; 0 if there is none. */
+static uint64_t place_at(const struct capstan_dir *dir, const uint8_t *at)
+{
+    const uint8_t *end = dir->page + dir->page_len;
+
+    return at < end && *at < end - at
+               ? hash_place(hash_name(dir->ino, (const char *)at + 1, *at))
+               : 0;
+}
+
+/* Return the cookie of the last entry. */
+static uint64_t cookie_of(const struct capstan_dir *dir)
+{
+    uint64_t cookie = dir->place, place = dir->next_place;
+    const uint8_t *at = dir->next;
+    struct proto_entry entry;
+
+    while (place == dir->place && cookie > CAPSTAN_COOKIE_MIN + 1 &&
+           proto_entry_decode(&at, dir->page + dir->page_len, &entry) == 0) {
+        cookie--;
+        place = place_at(dir, at);
+    }
+    return ino_is_wide(dir->ino) ? cookie
+                                 : cookie | (uint64_t)dir->at << COOKIE_PLACE_BITS;
+}
+
 /* Of an inode that is kept elsewhere only number and type are here. */
 static void set_entry(struct capstan_dir *dir, const struct proto_entry *entry,
                       struct capstan_dirent *entry_out)
@@ -310,9 +343,7 @@ static void set_entry(struct capstan_dir *dir, const struct proto_entry *entry,
     dir->found.object_mtime_ns = entry->object_mtime_ns;
     dir->is_away = entry->is_away;
     entry_out->name = dir->name;
-    entry_out->cookie = dir->place;
-    if (!ino_is_wide(dir->ino))
-        entry_out->cookie |= (uint64_t)dir->at << COOKIE_PLACE_BITS;
+    entry_out->cookie = cookie_of(dir);
     cli_stat_quick(stat, &dir->found);
     stat->is_partial = stat->is_partial || entry->is_away ||
                        (dir->skips_sizes && entry->inode.type == INODE_FILE &&
@@ -334,7 +365,9 @@ static int take_entry(struct capstan_dir *dir, struct proto_entry *entry)
         return rc;
     memcpy(dir->name, entry->text.data, entry->text.len);
     dir->name[entry->text.len] = '\0';
-    dir->place = hash_place(hash_name(dir->ino, dir->name, entry->text.len));
+    dir->place =
+        dir->next_place != 0 ? dir->next_place : place_at(dir, entry->text.data - 1);
+    dir->next_place = place_at(dir, dir->next);
     return 0;
 }
 
@@ -345,7 +378,10 @@ int capstan_dir_read(struct capstan_dir *dir, struct capstan_dirent *entry_out)
 
     while (rc == 0 && dir->at < dir->fanout.count) {
         rc = take_entry(dir, &entry);
+        if (rc == 0 && dir->sought != 0 && cookie_of(dir) <= dir->sought)
+            continue;
         if (rc == 0) {
+            dir->sought = 0;
             set_entry(dir, &entry, entry_out);
             dir->state = cli_state(&entry.inode);
             dir->lacks_xattrs = !entry.is_away && entry.inode.type == INODE_FILE &&
@@ -397,6 +433,7 @@ void capstan_dir_seek(struct capstan_dir *dir, uint64_t cookie)
     uint64_t mask = ((uint64_t)1 << COOKIE_PLACE_BITS) - 1;
 
     drop_early(dir);
+    dir->sought = cookie;
     dir->place = cookie & mask;
     dir->at = ino_is_wide(dir->ino) ? fanout_index(&dir->fanout, dir->place)
                                     : (unsigned)(cookie >> COOKIE_PLACE_BITS);

@@ -7,11 +7,16 @@
  * object store for the size of each file whose first column is here, some at a
  * time, and writes it into the entry, whose length does not change by that.
  *
- * Possible failure modes are: a directory whose entries are elsewhere
- * (-ESTALE); every listing in use (busy, later); an object whose size cannot
+ * The next page begins behind a place, so a page has all names of a place or none.
+ *
+ * Possible failure modes are: more names of one place than a page holds (-EIO);
+ * a directory whose entries are elsewhere (-ESTALE);
+ * every listing in use (busy, later); an object whose size cannot
  * be told (its entry looks like one kept elsewhere, so a client asks for it).
  */
 #include "base/err.h"
+#include "base/hash.h"
+#include "base/log.h"
 #include "base/mem.h"
 #include "server/access.h"
 #include "server/mounts/grants.h"
@@ -37,6 +42,9 @@ struct listing {
     uint8_t *fill; /* end of the entries in the page */
     uint8_t *at;   /* the next entry to look at */
     uint32_t count;
+    uint64_t place;       /* of the last entry */
+    uint8_t *place_fill;  /* `fill` and */
+    uint32_t place_count; /* `count` before the first entry of that place */
     bool is_end;
     uint8_t
         depth; /* of a splitting directory's part, if the caller knows of those */
@@ -86,17 +94,31 @@ static bool add_entry(void *ctx, const char *text, size_t len,
     /* An ordinary user gets a pass for each. */
     size_t passes =
         listing->request->caller != NULL ? (listing->count + 1) * PASS_SIZE : 0;
+    uint64_t dir = listing->request->body.readdir.dir;
+    uint64_t place = hash_place(hash_name(dir, text, len));
 
+    if (place != listing->place) {
+        listing->place = place;
+        listing->place_fill = listing->fill;
+        listing->place_count = listing->count;
+    }
     if (!listing->has_attributes ||
         (listing->request->is_granted && !may_be_cached(listing, &entry))) {
         entry.is_away = true;
         entry.inode = (struct inode){.ino = inode->ino, .type = inode->type};
     }
     if (proto_entry_encode(&entry, &listing->fill,
-                           listing->page + sizeof(listing->page) - passes) != 0)
-        return false;
-    listing->count++;
-    return true;
+                           listing->page + sizeof(listing->page) - passes) == 0) {
+        listing->count++;
+        return true;
+    }
+    listing->fill = listing->place_fill;
+    listing->count = listing->place_count;
+    if (listing->count == 0)
+        log_warn("directory %016llx cannot be listed: too many names have one "
+                 "hash; rename some, such as \"%.*s\"",
+                 (unsigned long long)dir, (int)len, text);
+    return false;
 }
 
 /* While children are pending, the entries here are more than the part's. */
@@ -129,6 +151,7 @@ static void run_page(struct names_op *op, struct names *names)
     listing->names = names;
     listing->fill = listing->at = listing->page;
     listing->count = 0;
+    listing->place = 0;
     listing->is_end = false;
     op->rc = check_part(listing, names);
     if (op->rc != 0)
@@ -140,6 +163,7 @@ static void run_page(struct names_op *op, struct names *names)
 static void finish(struct listing *listing, int rc)
 {
     struct srv_target *target = listing->target;
+    bool is_crowded = rc == 0 && listing->count == 0 && !listing->is_end;
     union proto_rep rep = {};
 
     rep.readdir.is_end = listing->is_end ? 1 + listing->depth : 0;
@@ -147,7 +171,10 @@ static void finish(struct listing *listing, int rc)
     rep.readdir.entries.data = listing->page;
     rep.readdir.entries.len = (uint32_t)(listing->fill - listing->page);
     if (!target->is_closing)
-        rpc_reply(listing->request, rc, &rep, NULL);
+        rpc_reply(listing->request, is_crowded ? -EIO : rc, &rep,
+                  is_crowded ? "too many names have one hash: rename those that "
+                               "the server's log names"
+                             : NULL);
     listing->next = target->listings_free;
     target->listings_free = listing;
 }

@@ -48,6 +48,12 @@ enum split_state {
     SPLIT_REST
 };
 
+/* The point behind the first `count` names of a place. */
+struct cursor {
+    uint64_t place;
+    unsigned count;
+};
+
 /* What one child gets. */
 struct move {
     struct names_op op; /* first */
@@ -56,7 +62,7 @@ struct move {
     struct proto_req_part_put req;
     struct names_range range;
     unsigned child;
-    uint64_t next, after_page; /* places */
+    struct cursor next, after_page;
     bool is_dropped;
     struct wire_out out;
     uint8_t page[PROTO_INLINE_MAX];
@@ -260,22 +266,28 @@ static bool add_entry(void *ctx, const char *text, size_t len,
     struct proto_moved entry = {.text = {(const uint8_t *)text, (uint32_t)len},
                                 .ino = inode->ino,
                                 .type = (uint8_t)inode->type};
+    struct cursor at = {hash_place(hash_name(name.parent, text, len)), 1};
 
-    if (entry_is_leased(inode->type))
-        entry_leases_tell(move->split->target->entry_leases, &name, &entry);
-    if (!proto_moved_put(&move->out, &entry))
-        return false;
-    move->after_page = hash_place(hash_name(name.parent, text, len)) + 1;
+    if (at.place == move->after_page.place)
+        at.count += move->after_page.count;
+    if (at.place != move->next.place || at.count > move->next.count) {
+        if (entry_is_leased(inode->type))
+            entry_leases_tell(move->split->target->entry_leases, &name, &entry);
+        if (!proto_moved_put(&move->out, &entry))
+            return false;
+    }
+    move->after_page = at;
     return true;
 }
 
 static void run_read(struct names_op *op, struct names *names)
 {
     struct move *move = (struct move *)op;
-    const struct names_range rest = {move->range.dir, move->next,
+    const struct names_range rest = {move->range.dir, move->next.place,
                                      move->range.end};
     bool is_end = false;
 
+    move->after_page = (struct cursor){};
     move->out = (struct wire_out){move->page, move->page + sizeof(move->page)};
     op->rc = names_split_list(names, &rest, add_entry, move, &is_end);
     move->req.is_last = is_end;
@@ -308,7 +320,7 @@ static void start_move(struct split *split, unsigned index)
     move->range = (struct names_range){
         own->dir, fanout_first_place(&own->fanout, child.first),
         fanout_first_place(&own->fanout, child.first + child.count)};
-    move->next = move->range.first;
+    move->next = (struct cursor){.place = move->range.first};
     move->req =
         (struct proto_req_part_put){.dir = own->dir,
                                     .depth = own->state.depth,
