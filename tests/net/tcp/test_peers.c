@@ -389,8 +389,10 @@ static int enter_small_net(unsigned first)
     fd = socket(AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0);
     rc = ioctl(fd, SIOCSIFFLAGS, &lo);
     close(fd);
+    if (rc != 0) /* EPERM: with CAP_SYS_ADMIN, but without CAP_NET_ADMIN */
+        return -1;
     range = fopen("/proc/sys/net/ipv4/ip_local_port_range", "we");
-    if (rc != 0 || range == NULL)
+    if (range == NULL)
         return -1;
     fprintf(range, "%u %u", first, first + 1);
     return fclose(range);
@@ -429,7 +431,7 @@ static void test_nobody_is_connected_to_himself(void)
         _exit(call_own_port());
     CU_ASSERT_EQUAL_FATAL(waitpid(child, &status, 0), child);
     if (WIFEXITED(status) && WEXITSTATUS(status) == NO_NAMESPACE) {
-        printf("left out: a network namespace, which needs CAP_SYS_ADMIN ... ");
+        printf("left out: a network namespace, which needs root ... ");
         return;
     }
     if (status != 0)
