@@ -27,9 +27,6 @@ extern "C" {
 /* The job of the cluster's own background work, which yields to all others. */
 #define CAPSTAN_JOB_UPKEEP UINT32_MAX
 
-/* The user of the row "others", which has the load of callers that have lost their rows. */
-#define CAPSTAN_USER_OTHERS UINT32_MAX
-
 struct capstan_caller {
     uint32_t user;
     uint32_t job;
@@ -73,8 +70,7 @@ struct capstan_load {
  * Sample all targets, and replace *load by what happened since its last sample.
  * The first sample has all that the targets still know, also of finished jobs.
  * A target has 512 rows of each kind. With more callers it keeps the busiest,
- * and what the others lack is in the row of CAPSTAN_USER_OTHERS. Only
- * administrators get that row, and not from servers of 0.9.
+ * and the others' numbers may be too low.
  *
  * @param by  the same in all samples of one *load.
  * @return 0, or why a target is left out: -ETIMEDOUT, -EINVAL or -ENOMEM.

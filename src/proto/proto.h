@@ -284,7 +284,6 @@ enum { PROTO_RENAME_NOREPLACE = 1, PROTO_RENAME_EXCHANGE = 2 };
 
 enum proto_load_by { PROTO_LOAD_USER, PROTO_LOAD_JOB, PROTO_LOAD_HOST };
 #define PROTO_LOAD_KINDS 3u
-#define PROTO_LOAD_SUM 0x80u /* in `by` and `is_own`: the first row is the table's sum */
 
 struct proto_header {
     uint32_t magic;

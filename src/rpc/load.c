@@ -14,8 +14,7 @@
  * read, u64 bytes written, u8 length and the host's name. The counts grow for as
  * long as the row keeps its id. Ordinary users get only their own rows.
  * LOAD_TIMED appends u64 nanoseconds that reads and writes took, and their u32
- * number; both wrap around. With PROTO_LOAD_SUM an administrator first gets a row
- * with all that the table has ever counted; 0.9 refuses that flag.
+ * number; both wrap around.
  */
 #include "rpc/internal.h"
 
@@ -26,7 +25,6 @@
 #include "proto/wire.h"
 
 #define WAYS 16u /* rows of a set */
-#define ROW_BYTES (PROTO_LOAD_MAX / PROTO_LOAD_ROWS - PROTO_HOST_MAX)
 #define HALF_LIFE_NS (4 * NS_PER_SEC)
 
 struct load_row {
@@ -40,25 +38,13 @@ struct rpc_load {
     uint64_t now_ns; /* of the last request */
     uint64_t keys[PROTO_LOAD_KINDS][PROTO_LOAD_ROWS];
     struct load_row rows[PROTO_LOAD_KINDS][PROTO_LOAD_ROWS];
-    struct load_row replaced[PROTO_LOAD_KINDS]; /* the sums of former rows */
     char hosts[PROTO_LOAD_ROWS][PROTO_HOST_MAX + 1];
 };
 
 int load_init(struct rpc *rpc)
 {
     rpc->load = mem_calloc(1, sizeof(*rpc->load));
-    for (unsigned by = 0; rpc->load != NULL && by < PROTO_LOAD_KINDS; by++)
-        rpc->load->replaced[by].since_ns = clock_now(rpc->config.clock);
     return rpc->load != NULL ? 0 : -ENOMEM;
-}
-
-static void add_counts(struct load_row *to, const struct load_row *from)
-{
-    to->operations += from->operations;
-    to->bytes_read += from->bytes_read;
-    to->bytes_written += from->bytes_written;
-    to->took_ns += from->took_ns;
-    to->ntimed += from->ntimed;
 }
 
 static void halve_scores(struct rpc_load *load, uint64_t now)
@@ -122,7 +108,6 @@ static struct load_row *row_of(const struct rpc_request *request, uint32_t user,
             (rows[i].score == rows[at].score &&
              rows[i].since_ns < rows[at].since_ns))
             at = i;
-    add_counts(&load->replaced[by], &rows[at]);
     load->keys[by][at] = key;
     rows[at] = (struct load_row){.score = rows[at].score,
                                  .since_ns = load->now_ns,
@@ -175,55 +160,39 @@ void load_count(const struct rpc_request *request, const union proto_rep *rep,
     }
 }
 
-/* Beside the sum, the last row of a table of the longest names finds no room.
- * @param host  NULL unless the table is of hosts. */
-static void put_row(const struct rpc *rpc, const struct load_row *row,
-                    uint64_t key, const char *host, struct wire_out *out)
+static void put_row(const struct rpc_request *request, unsigned by, unsigned i,
+                    struct wire_out *out)
 {
-    size_t len = host != NULL ? strlen(host) : 0;
+    const struct rpc *rpc = request->rpc;
+    const struct load_row *row = &rpc->load->rows[by][i];
+    const char *host = by == PROTO_LOAD_HOST ? rpc->load->hosts[i] : "";
+    uint64_t place = rng_mix(rpc->load->keys[by][i] + rpc->config.target);
 
-    if ((size_t)(out->end - out->at) < ROW_BYTES + len)
-        return;
-    wire_put_u64(out, rng_mix(key + rpc->config.target) + row->since_ns);
+    wire_put_u64(out, place + row->since_ns);
     wire_put_u64(out, clock_now(rpc->config.clock) - row->since_ns);
-    wire_put_u32(out, host != NULL ? 0 : row->user);
+    wire_put_u32(out, by == PROTO_LOAD_HOST ? 0 : row->user);
     wire_put_u32(out, row->job);
     wire_put_u64(out, row->operations);
     wire_put_u64(out, row->bytes_read);
     wire_put_u64(out, row->bytes_written);
-    wire_put_u8(out, (uint8_t)len);
-    wire_put_bytes(out, host, len);
+    wire_put_u8(out, (uint8_t)strlen(host));
+    wire_put_bytes(out, host, strlen(host));
     wire_put_u64(out, row->took_ns);
     wire_put_u32(out, row->ntimed);
-}
-
-static void put_sum(const struct rpc *rpc, unsigned by, struct wire_out *out)
-{
-    struct load_row sum = rpc->load->replaced[by];
-
-    for (unsigned i = 0; i < PROTO_LOAD_ROWS; i++)
-        add_counts(&sum, &rpc->load->rows[by][i]);
-    put_row(rpc, &sum, 0, NULL, out);
 }
 
 void load_serve(struct rpc *rpc, struct rpc_request *request)
 {
     const struct rpc_identity *caller = request->caller;
-    unsigned by = request->body.load_timed.by & ~PROTO_LOAD_SUM;
+    unsigned by = request->body.load_timed.by;
     uint8_t page[PROTO_LOAD_MAX];
     struct wire_out out = {page, page + sizeof(page)};
     union proto_rep rep = {.load_timed.is_own = caller != NULL};
 
-    if (by < PROTO_LOAD_KINDS && by != request->body.load_timed.by &&
-        caller == NULL) {
-        rep.load_timed.is_own = PROTO_LOAD_SUM;
-        put_sum(rpc, by, &out);
-    }
     for (unsigned i = 0; by < PROTO_LOAD_KINDS && i < PROTO_LOAD_ROWS; i++)
         if (rpc->load->rows[by][i].score != 0 &&
             (caller == NULL || rpc->load->rows[by][i].user == caller->cred.uid))
-            put_row(rpc, &rpc->load->rows[by][i], rpc->load->keys[by][i],
-                    by == PROTO_LOAD_HOST ? rpc->load->hosts[i] : NULL, &out);
+            put_row(request, by, i, &out);
     rep.load_timed.rows = (struct proto_bytes){page, (uint32_t)(out.at - page)};
     rpc_reply(request, by < PROTO_LOAD_KINDS ? 0 : -EINVAL, &rep, NULL);
 }

@@ -37,8 +37,7 @@ clients() {
         "$model" /capstan/model "$work/oracle" $first "$seeds" || fail "the $1 preload library"
     rm -rf "$work/back"
     for command in "put -r $work/tree /tree" "clone /tree /clone" "get -r /clone $work/back" \
-        "pack $work/tree capstan:/set" "ls -l /" "ls /" df scrub fsck quota "status --json" \
-        "top --by job --totals"; do
+        "pack $work/tree capstan:/set" "ls -l /" "ls /" df scrub fsck quota "status --json"; do
         # shellcheck disable=SC2086
         as "$1" "$cap" $command >"$work/said" 2>&1 || fail "$1 capstan $command: $(cat "$work/said")"
     done

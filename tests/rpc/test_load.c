@@ -148,10 +148,6 @@ static void test_a_full_table_fits_a_reply(void)
         count(1, 1, any(100000), 0);
     CU_ASSERT_EQUAL(call_for(PROTO_OP_load_timed, PROTO_LOAD_HOST, 0).bytes,
                     PROTO_LOAD_MAX);
-    CU_ASSERT_EQUAL(
-        call_for(PROTO_OP_load_timed, PROTO_LOAD_HOST | PROTO_LOAD_SUM, 0)
-            .bytes,
-        PROTO_LOAD_MAX - PROTO_HOST_MAX);
     CU_ASSERT_EQUAL(call_for(PROTO_OP_load_timed, PROTO_LOAD_KINDS, 0).rc,
                     -EINVAL);
     world_fini(&world);

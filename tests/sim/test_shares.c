@@ -341,48 +341,6 @@ static void test_reads_pass_the_writes_of_their_session(void)
     read_beside_own_writes(2 * CAPSTAN_TRANSFERS_MAX, 64 * KIB);
 }
 
-/* Sample the load. @return its operations; `others_out` gets those of that row. */
-static uint64_t sample_jobs(struct capstan_load *load, uint64_t *others_out)
-{
-    uint64_t all = 0;
-
-    *others_out = 0;
-    CU_ASSERT_EQUAL(
-        capstan_load_sample(world.sim.clients[0], CAPSTAN_LOAD_JOB, load), 0);
-    for (size_t i = 0; i < load->nrows; i++) {
-        all += load->rows[i].operations;
-        if (load->rows[i].caller.user == CAPSTAN_USER_OTHERS)
-            *others_out += load->rows[i].operations;
-    }
-    return all;
-}
-
-static void test_the_load_of_jobs_without_a_row_is_counted(void)
-{
-    static const unsigned njobs[] = {50, 3000, 3000, 10};
-    struct capstan_load load = {};
-    uint64_t others;
-    uint32_t job = 0;
-
-    sim_init(&world.sim,
-             &(struct sim_config){
-                 .seed = 1, .ntargets = 2, .nclients = 1, .stripe_size = MIB});
-    CU_ASSERT_EQUAL(capstan_unlink(world.sim.clients[0], "/none"), -ENOENT);
-    sample_jobs(&load, &others);
-    for (size_t round = 0; round < sizeof(njobs) / sizeof(*njobs); round++) {
-        for (unsigned i = 0; i < njobs[round]; i++) {
-            capstan_session_set_caller(world.sim.clients[0],
-                                       &(struct capstan_caller){.job = ++job});
-            CU_ASSERT_EQUAL(capstan_unlink(world.sim.clients[0], "/none"),
-                            -ENOENT);
-        }
-        CU_ASSERT_EQUAL(sample_jobs(&load, &others), njobs[round]);
-        CU_ASSERT(njobs[round] > 50 ? others > 0 : round > 0 || others == 0);
-    }
-    capstan_load_fini(&load);
-    sim_fini(&world.sim);
-}
-
 int main(void)
 {
     const struct unit_test tests[] = {
@@ -394,7 +352,6 @@ int main(void)
         UNIT_TEST(test_a_stopped_process_does_not_hold_up_its_job),
         UNIT_TEST(test_upkeep_yields_and_keeps_a_share),
         UNIT_TEST(test_reads_pass_the_writes_of_their_session),
-        UNIT_TEST(test_the_load_of_jobs_without_a_row_is_counted),
     };
 
     for (size_t i = 0; i < FILE_BYTES; i++)

@@ -2,8 +2,7 @@
 /*
  * Samples the load tables of all targets, and sums their growth by caller. A row
  * that the last sample lacks counts whole if it is younger than that sample.
- * Otherwise its target was silent then, and its growth is not known. What a
- * table's sum has grown by beyond its rows goes to the row "others".
+ * Otherwise its target was silent then, and its growth is not known.
  */
 #include "client/session/call.h"
 
@@ -13,8 +12,6 @@
 #include <string.h>
 
 static_assert(CAPSTAN_JOB_UPKEEP == PROTO_JOB_UPKEEP, "it travels as it is");
-
-constexpr unsigned ROWS = PROTO_LOAD_ROWS + 1; /* of a target, with the sum */
 
 /* capstan_load.counts has these. In its `rows`, the id is the mean wait. */
 struct timed_row {
@@ -94,14 +91,10 @@ static int take_table(void *ctx, const union proto_rep *rep)
     struct sample *sample = ctx;
     const struct capstan_load *last = sample->last;
     struct capstan_load *next = &sample->next;
-    struct timed_row rest = {
-        .row = {.caller.user = CAPSTAN_USER_OTHERS, .host = "others"}};
-    bool has_rest = false;
 
-    for (unsigned i = 0; i < ROWS && in.at < in.end; i++) {
+    for (unsigned i = 0; i < PROTO_LOAD_ROWS && in.at < in.end; i++) {
         struct timed_row new = {0}, *old = NULL;
         uint64_t age_ns;
-        bool is_sum;
 
         if (!get_row(&in, &new, &age_ns))
             return -ERR_PROTOCOL;
@@ -112,19 +105,12 @@ static int take_table(void *ctx, const union proto_rep *rep)
         if (old != NULL)
             add_row(&new, old, UINT64_MAX);
         if (old != NULL
-                ? new.row.operations == 0
-                : last->sampled_ns != 0 &&
-                      age_ns > clock_now(sample->clock) - last->sampled_ns)
-            continue;
-        is_sum = i == 0 && rep->load_timed.is_own == PROTO_LOAD_SUM;
-        has_rest |= is_sum;
-        add_row(&rest, &new, is_sum ? 1 : UINT64_MAX);
-        if (!is_sum)
+                ? new.row.operations > 0
+                : last->sampled_ns == 0 ||
+                      age_ns <= clock_now(sample->clock) - last->sampled_ns)
             sample->grown[next->nrows++] = new;
     }
-    if (has_rest && rest.row.operations > 0)
-        sample->grown[next->nrows++] = rest;
-    next->is_own |= rep->load_timed.is_own == 1;
+    next->is_own |= rep->load_timed.is_own != 0;
     next->nanswered++;
     return 0;
 }
@@ -171,20 +157,12 @@ static int ask_all(struct capstan_session *session, enum capstan_load_by by,
             calls[n++].target = cluster->slice_targets[i].id;
     for (unsigned i = 0; i < n; i++) {
         calls[i].opcode = PROTO_OP_load_timed;
-        calls[i].req.load_timed.by = (uint8_t)(by | PROTO_LOAD_SUM);
+        calls[i].req.load_timed.by = (uint8_t)by;
         calls[i].take = take_table;
         calls[i].take_ctx = sample;
         cli_call_start(session, &calls[i], deadline_ns);
     }
     cli_calls_wait(session, calls, n, deadline_ns, &failed);
-    for (unsigned i = 0; i < n; i++)
-        if (calls[i].rc == -EINVAL) { /* a server of 0.9 has no sum */
-            calls[i].req.load_timed.by = (uint8_t)by;
-            cli_call(session, &calls[i], cli_deadline(session));
-        }
-    for (unsigned i = 0; i < n; i++)
-        if (calls[i].rc != 0)
-            failed = &calls[i];
     merge_rows(sample);
     return sample->next.nanswered < n ? cli_call_fail(session, failed, "load")
                                       : 0;
@@ -199,9 +177,9 @@ int capstan_load_sample(struct capstan_session *session,
     struct capstan_load *next = &sample.next;
     int rc = cli_enter(session);
 
-    next->rows = mem_calloc(n * ROWS, sizeof(*next->rows));
-    sample.grown = mem_calloc(n * ROWS, sizeof(*sample.grown));
-    sample.counts = mem_calloc(n * ROWS, sizeof(*sample.counts));
+    next->rows = mem_calloc(n * PROTO_LOAD_ROWS, sizeof(*next->rows));
+    sample.grown = mem_calloc(n * PROTO_LOAD_ROWS, sizeof(*sample.grown));
+    sample.counts = mem_calloc(n * PROTO_LOAD_ROWS, sizeof(*sample.counts));
     next->counts = (struct capstan_load_row *)sample.counts;
     next->sampled_ns = clock_now(session->clock);
     next->interval_ns = next->sampled_ns - load->sampled_ns;

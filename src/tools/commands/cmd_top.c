@@ -144,7 +144,7 @@ static void print_caller(const struct capstan_load_row *row,
         snprintf(job, sizeof(job), "%-10s ", "upkeep");
     else if (by == CAPSTAN_LOAD_JOB)
         snprintf(job, sizeof(job), "%-10u ", row->caller.job);
-    if (by == CAPSTAN_LOAD_HOST || row->caller.user == CAPSTAN_USER_OTHERS)
+    if (by == CAPSTAN_LOAD_HOST)
         name = row->host;
     if (json == NULL) {
         printf("%10.0f %10.1f %12.1f %9.2f  %s%s\n", (double)row->operations / sec,
@@ -183,11 +183,10 @@ static void print_load(const struct capstan_load *load,
                view->word, view->by == CAPSTAN_LOAD_JOB ? "        user" : "",
                load->is_own ? " (only your own load)" : "");
     }
-    for (size_t i = 0; i < load->nrows; i++)
-        if (i < view->nrows || load->rows[i].caller.user == CAPSTAN_USER_OTHERS)
-            print_caller(&load->rows[i], view->by,
-                         view->is_total ? 1 : (double)load->interval_ns / 1e9,
-                         view->is_json ? &json : NULL);
+    for (size_t i = 0; i < load->nrows && i < view->nrows; i++)
+        print_caller(&load->rows[i], view->by,
+                     view->is_total ? 1 : (double)load->interval_ns / 1e9,
+                     view->is_json ? &json : NULL);
     if (view->is_json)
         json_end(&json);
     fflush(stdout);
