@@ -33,6 +33,7 @@ conda_packages() {
     netcdf4) echo python=3.12 mpich=4 mpi4py 'h5py=*=mpi_mpich*' 'netcdf4=*=mpi_mpich*' ;;
     pnetcdf) echo openmpi=5 'libpnetcdf=1.15*=mpi_openmpi*' ;;
     mpich5) echo mpich=5 ;;
+    mvapich) echo mvapich=4.1 ;;
     rocksdb) echo rocksdb=11 ;;
     seaweedfs) echo seaweedfs=4 ;;
     rhel7) echo sysroot_linux-64=2.17 ;;
