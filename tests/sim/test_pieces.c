@@ -7,8 +7,9 @@
  *
  * Each seed begins without faults, and counts what the repository sends.
  *
- *     test_pieces                 some seeds, the rights, and the planted mistakes
- *     test_pieces SEED [COUNT]    these seeds; one alone tells its faults
+ *     test_pieces                 some seeds, rights, races, and planted mistakes
+ *     test_pieces SEED [COUNT]    these seeds; one alone tells its faults;
+ *                                 with none, only the races run
  */
 #include "base/crc32c.h"
 #include "base/log.h"
@@ -78,6 +79,18 @@ static uint64_t sent_bytes,
     room_bytes; /* by the repository; left in the cache */
 static unsigned long nreads, nfailed, nfates[CAPSTAN_PIECE_LAST + 1], nshared;
 
+/* The STAT that begins the next READ ends, but its server learns of it later. */
+static struct {
+    bool is_wanted;
+    struct obj_io *io;
+    obj_done_fn *done;
+} late;
+
+static void hold(struct obj_io *io)
+{
+    late.io = io;
+}
+
 typeof(parts_cover) __real_parts_cover, __wrap_parts_cover;
 typeof(parts_follow) __real_parts_follow, __wrap_parts_follow;
 
@@ -99,6 +112,12 @@ void __wrap_parts_follow(const struct sum_op *op)
     if (mistake != TRIMS_ARE_MISSED || op->user->verb != OBJ_TRUNCATE)
         __real_parts_follow(op);
     op->user->length -= more;
+    if (late.is_wanted && op->user->verb == OBJ_STAT && op->user->wants_state &&
+        op->user->is_size_only && op->user->length == 0) {
+        late.is_wanted = false;
+        late.done = op->user->done;
+        op->user->done = hold;
+    }
 }
 
 [[gnu::format(printf, 2, 3), noreturn]] static void
@@ -664,6 +683,82 @@ static void check_rights(void)
     printf("rights hold\n");
 }
 
+/*
+ * Races.
+ */
+
+static struct race {
+    const char *name;
+    size_t size;
+    uint64_t offset, length;
+    bool thaws; /* the other client writes; else it reads the same bytes */
+} race;
+
+static void slow_reader(struct capstan_session *session)
+{
+    struct capstan_file *open = open_file(session, &files[0]);
+
+    if (!race.thaws)
+        read_extent(open, &files[0], 0,
+                    1); /* its column has parts from now on */
+    sim_run(&sim, 20 * NS_PER_MS);
+    late.is_wanted = true;
+    read_extent(open, &files[0], race.offset, race.length);
+    capstan_file_close(&open);
+}
+
+/* Another client brings the bytes of an earlier result, just after a READ has asked
+ * for the size of its object. */
+static void check_race(struct race which)
+{
+    const struct capstan_origin origin = {.repository = "sim", .key = "a"};
+    struct capstan_session *session;
+    struct file *file = &files[0];
+    struct capstan_file *open;
+    struct capstan_stat st;
+    size_t done;
+
+    race = which;
+    printf("race: %s\n", race.name);
+    room_bytes = UINT64_MAX;
+    start((struct sim_config){.seed = 1, .delay_ns = 10000});
+    session = sim.clients[OWNER];
+    file->name[0] = 'r';
+    file->size = race.size;
+    expect(session,
+           capstan_import_at(
+               session, CAPSTAN_ROOT, file->name,
+               &(struct capstan_import){0644 | CAPSTAN_IMPORT_SOFT, file->size,
+                                        .origin = &origin},
+               &st),
+           0, "import");
+    expect(session,
+           capstan_file_open(session, file->name,
+                             CAPSTAN_OPEN_READ | CAPSTAN_OPEN_WRITE, nullptr,
+                             &open),
+           0, "open");
+    program_start(&sim, READER, slow_reader);
+    while (late.io == nullptr)
+        rest(1);
+    if (race.thaws)
+        expect(session, capstan_file_write(open, 0, file->bytes, 1, &done), 0,
+               "write");
+    else
+        read_extent(open, file, race.offset, race.length);
+    sim_run(&sim, 20 * NS_PER_MS); /* the mover has written what it keeps */
+    late.done(late.io);
+    late.io = nullptr;
+    program_join(READER);
+    capstan_file_close(&open);
+    end();
+}
+
+static void check_races(void)
+{
+    check_race((struct race){"a piece is kept", LEN_MAX, 6000, 512, false});
+    check_race((struct race){"the file is thawed", 5000, 136, 512, true});
+}
+
 /* Each seed in a child, which ends at its first finding. */
 static void find_planted(unsigned which)
 {
@@ -706,6 +801,8 @@ int main(int argc, char **argv)
            nreads - nfailed, nfailed, nfates[0], nfates[1], nfates[2], nshared);
     if (argc == 1)
         check_rights();
+    if (argc == 1 || count == 0)
+        check_races();
     for (unsigned i = 1; argc == 1 && i < MISTAKES; i++)
         find_planted(i);
     return 0;

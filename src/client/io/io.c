@@ -537,6 +537,14 @@ static enum io_state take_thawed(struct capstan_request *request,
     return io_first_state(request);
 }
 
+/* True if a short part can only mean that the file ended there. A file that has had
+ * a soft seal may have been absent, without its column knowing, and thawed since. */
+static bool ends_where_read(const struct capstan_request *request,
+                            const struct inode *inode)
+{
+    return is_one_object(request) && inode->parent == 0;
+}
+
 /* True if a part that was read before the size lacks bytes below it. */
 static bool has_gap(const struct capstan_request *request)
 {
@@ -571,7 +579,7 @@ static enum io_state take_size(struct capstan_request *request)
         request->file->inode = size->inode;
         request->is_spread = true;
         restart(request);
-    } else if (!is_one_object(request) && has_gap(request)) {
+    } else if (!ends_where_read(request, &size->inode) && has_gap(request)) {
         restart(request);
     } else {
         end_short_parts(request);

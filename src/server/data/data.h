@@ -136,8 +136,8 @@ struct job {
     uint32_t turn; /* write: of a fetch, or 0 */
     uint64_t key;
     uint64_t addr;
-    uint64_t object_size; /* read: when it began */
-    uint64_t version;     /* read: the same, if it has got a lease; else 0 */
+    uint64_t object_size; /* read: no byte that is sent lies beyond it */
+    uint64_t version;     /* read: when it began, if it has got a lease; else 0 */
     uint64_t bytes;       /* taken into slots */
     uint64_t ended;       /* bytes of the slots that have ended */
     bool is_cut;          /* some slot got less room than a buffer has */

@@ -4,7 +4,8 @@
  *
  * The happy path: the object's size is asked first and bounds the pieces, so
  * that the size in the reply agrees with the bytes that were moved, whatever
- * is appended meanwhile. Then slots are filled by extents and emptied by moves.
+ * is appended meanwhile. An absent object sends all pieces or none, so its size
+ * grows with them. Then slots are filled by extents and emptied by moves.
  * An inline read gathers everything, in rounds if it has many pieces, into one
  * slot, which becomes the reply's data.
  *

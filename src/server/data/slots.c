@@ -309,6 +309,8 @@ static void extent_done(struct obj_io *io)
     else if (io->verb == OBJ_READ && (uint64_t)io->result < io->length)
         memset((char *)io->memory + io->result, 0,
                io->length - (size_t)io->result); /* cut short meanwhile */
+    else if (job->stat.state_out == OBJ_ABSENT) /* it may have grown meanwhile */
+        job->object_size = greatest(job->object_size, io->offset + io->length);
     if (slot->is_sieving && io->verb == OBJ_READ && job->rc == 0)
         sieve_copy(io);
     if (--slot->waiting > 0)
