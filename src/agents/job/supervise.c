@@ -23,6 +23,7 @@
 #include "admin/deploy/hosts.h"
 #include "admin/deploy/slurm.h"
 #include "agents/job/run.h"
+#include "base/format.h"
 #include "console/tool.h"
 
 #define TICK_MS 200
@@ -125,9 +126,11 @@ static enum job_state lead(const char *root, const struct job *job)
     return state;
 }
 
+/* Nodes that are containers of one machine share its boot id. Only the root in
+ * which `up` has run has the lock file, and knows of the exports. */
 static enum job_state state_after_term(const char *root, const struct job *job)
 {
-    if (!job_is_led_here(job))
+    if (!job_is_led_here(job) || access(FORMATTED("%s/lock", root), F_OK) != 0)
         return job_get_state(root, job);
     return job_has_owner(job) ? JOB_RUNNING : lead(root, job);
 }
