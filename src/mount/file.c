@@ -366,9 +366,10 @@ int fs_file_resize(fuse_req_t req, struct fuse_file_info *info, uint64_t size,
 
     if (rc == 0)
         rc = capstan_file_truncate(file, size);
-    if (rc == 0)
-        rc = capstan_inode_stat(session, capstan_file_ino(file), stat_out);
-    return rc;
+    if (rc != 0)
+        return rc;
+    write_gap_truncate(&opens_of(req, info)->gap, size);
+    return capstan_inode_stat(session, capstan_file_ino(file), stat_out);
 }
 
 /* Earlier changes of names become durable too, as with a journal. Programs count
@@ -387,11 +388,12 @@ static void op_fsync(fuse_req_t req, fuse_ino_t ino, int is_data_only,
     fs_reply(req, rc != 0 ? rc : capstan_sync_names(fs_enter_checked(req), 0));
 }
 
-/* Mark a kill before the writer's parent learns of it, and so before its next file. */
-static void note_death(fuse_req_t req, fuse_ino_t ino, struct open_file *file)
+/* Mark a kill before the writer's parent learns of it, and so before its next file.
+ * A file that lacks the bytes of a write is marked alike. */
+static void note_end(fuse_req_t req, fuse_ino_t ino, struct open_file *file,
+                     bool is_killed)
 {
-    bool is_killed = procs_is_dying(fuse_req_ctx(req)->pid);
-
+    is_killed |= file->gap != 0 || file->record->error != 0;
     if (atomic_exchange(&file->record->is_killed, is_killed) == is_killed)
         return;
     fs_enter_writer(req);
@@ -417,7 +419,7 @@ static void op_flush(fuse_req_t req, fuse_ino_t ino,
             atomic_exchange(&open_file->first_write, FIRST_NONE) == FIRST_ONLY;
     if (open_file->record->is_announced &&
         (open_file->writer == 0 || open_file->writer == info->lock_owner))
-        note_death(req, ino, open_file);
+        note_end(req, ino, open_file, procs_is_dying(fuse_req_ctx(req)->pid));
     if (open_file->flags & CAPSTAN_OPEN_WRITE) {
         append_end(&fs_of(req)->appends, ino);
         pages_note_returned(req, ino, false);
@@ -432,13 +434,17 @@ static void op_flush(fuse_req_t req, fuse_ino_t ino,
 static void op_release(fuse_req_t req, fuse_ino_t ino,
                        struct fuse_file_info *info)
 {
+    const struct handle_record *record;
+
     if (opens_of(req, info) == NULL) { /* also FLUSH_HANDLE */
         fs_reply(req, 0);
         return;
     }
+    record = opens_of(req, info)->record;
     fs_locks_release(fs_of(req), opens_of(req, info));
-    if (opens_of(req, info)->record->is_announced &&
-        !opens_of(req, info)->record->is_killed) {
+    if (record->is_announced)
+        note_end(req, ino, opens_of(req, info), record->is_killed);
+    if (record->is_announced && !record->is_killed) {
         fs_enter_writer(req);
         capstan_xattr_remove(worker_self()->session, ino, OWN_XATTR_WRITING);
     }

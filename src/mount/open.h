@@ -18,6 +18,7 @@
 
 #include <stdatomic.h>
 
+#include "base/write_gap.h"
 #include "mount/write_behind.h"
 #include "mount/pages.h"
 #include "mount/streams.h"
@@ -42,6 +43,7 @@ struct open_file {
     unsigned flags; /* READ, WRITE of enum capstan_open_flags */
     unsigned users; /* by opens' lock: 1 for the program, and who works on it */
     _Atomic uint64_t writer; /* the lock owner of its last write; 0: unknown */
+    _Atomic uint64_t gap;    /* base/write_gap.h */
     _Atomic(struct lock_user *) lock_user; /* NULL: it has asked for no lock */
     struct pages_open pages;
     struct stream_open stream;

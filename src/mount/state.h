@@ -103,7 +103,7 @@ struct handle_record {
     _Atomic int32_t error; /* of a buffered write */
     bool is_cached, is_sealed, is_sync;
     bool is_announced;     /* its opening has set OWN_XATTR_WRITING */
-    atomic_bool is_killed; /* its writer's last close was a death by a signal */
+    atomic_bool is_killed; /* its last close was a kill, or left a gap */
     atomic_bool has_lost_locks;
     struct capstan_saved_file file;
     struct capstan_unsynced unsynced; /* of all sessions: any may be synced */

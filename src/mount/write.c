@@ -321,6 +321,7 @@ static void write_back(fuse_req_t req, struct open_file *open_file,
     }
     fs_changed(fs);
     if (rc < 0) {
+        write_gap_note(&open_file->gap, bytes->offset, end, rc);
         log_error("inode %#llx: %zu mapped bytes at %llu were not written: %s",
                   (unsigned long long)bytes->ino, bytes->size,
                   (unsigned long long)bytes->offset,
@@ -342,6 +343,7 @@ static void op_write(fuse_req_t req, fuse_ino_t ino, const char *data,
     struct open_file *open_file = opens_of(req, info);
     struct file_write write = {req, open_file,
                                .bytes = {ino, (uint64_t)offset, size, data}};
+    uint64_t end = write.bytes.offset + size;
     bool is_cached = info->lock_owner == 0;
     struct fuse_fs *fs = fs_of(req);
     struct append_hold *hold = NULL;
@@ -367,6 +369,7 @@ static void op_write(fuse_req_t req, fuse_ino_t ino, const char *data,
         set_id_drop(req, open_file);
         opens_pass_first(open_file);
         open_file->is_dirty = true;
+        write_gap_note(&open_file->gap, write.bytes.offset, end, 0);
         if (behind_write(req, open_file, &write.bytes, answer_write, &write))
             return;
     }
@@ -380,6 +383,7 @@ static void op_write(fuse_req_t req, fuse_ino_t ino, const char *data,
     if (rc == 0 && must_sync(open_file, info))
         rc = file_sync(req, open_file);
     fs_changed(fs); /* a lookup meanwhile may have missed the write */
+    write_gap_note(&open_file->gap, write.bytes.offset, end, rc);
     if (rc == -EDQUOT)
         behind_note_quota(fs->behind, fs_writer(req).uid);
     if (rc != 0) {
@@ -458,6 +462,9 @@ static void op_copy_file_range(fuse_req_t req, fuse_ino_t from_ino,
         pages_spoil(fs, to_ino);
         rc = target->is_sync ? file_sync(req, target) : 0;
     }
+    if (rc != -ENODATA && rc != -EOPNOTSUPP)
+        write_gap_note(&target->gap, (uint64_t)to_at,
+                       (uint64_t)to_at + done + (rc != 0), rc);
     if (rc != 0) {
         fs_reply(req, rc == -ENODATA ? -EOPNOTSUPP : rc);
         return;
@@ -519,6 +526,9 @@ static void op_fallocate(fuse_req_t req, fuse_ino_t ino, int mode, off_t offset,
                                    flags);
         fs_changed(fs_of(req));
     }
+    if (rc == -ENOSPC && mode == 0)
+        write_gap_note(&open_file->gap, (uint64_t)offset, (uint64_t)offset + 1,
+                       rc);
     if (rc == 0 && mode == 0)
         reply_allocated(req, ino, (uint64_t)(offset + length));
     else

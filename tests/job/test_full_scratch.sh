@@ -36,6 +36,31 @@ echo "ok: $((files * 4)) MiB through 72 MiB of scratch"
 runs 1 "full of files that are open" --out large=/run sh -c 'head -c 80M /dev/urandom >mnt/run/file'
 echo "ok: one file that cannot fit"
 
+# The program closes the file, and may write a header before that.
+cat >overwrite.py <<'END'
+import os, sys
+path, how = sys.argv[1:]
+with open(path, "wb", buffering=0) as file:
+    try:
+        for _ in range(80):
+            file.write(os.urandom(1 << 20))
+    except OSError:
+        if how == "retries":
+            file.truncate(file.seek(0))
+        file.seek(0)
+        file.write(b"header")
+END
+mkdir cut
+echo good >cut/last.pt
+runs 75 "a write has failed" --out cut=/run /usr/bin/python3 overwrite.py mnt/run/last.pt ends
+[ "$(cat cut/last.pt)" = good ] || fail "a truncated checkpoint has replaced the good one"
+runs 75 "a write has failed" --out cut=/run env LD_PRELOAD="$top_builddir/src/posix/.libs/libcapstan_posix.so" \
+    /usr/bin/python3 overwrite.py /capstan/run/last.pt ends
+[ "$(cat cut/last.pt)" = good ] || fail "the same, by libcapstan"
+runs 0 "" --out cut=/run /usr/bin/python3 overwrite.py mnt/run/last.pt retries
+[ "$(cat cut/last.pt)" = header ] || fail "a second try does not count"
+echo "ok: a checkpoint that the full scratch has cut short"
+
 # A target that is half full gives nameless files no period of grace.
 for host in h1 h2; do "$hosts" run $host sh -c "mount -o remount,size=120m $nvme; head -c 60M /dev/zero >$nvme/ballast"; done
 runs 0 "" --out rewritten=/run sh -ec 'for turn in 1 2 3; do

@@ -69,7 +69,11 @@ int capstan_file_close(struct capstan_file **file_p)
     first_write_close(file);
     if (rc == 0 && file->is_dirty && !(file->flags & CAPSTAN_OPEN_NOSYNC))
         rc = capstan_file_sync(file);
-    if (rc == 0 && file->is_announced)
+    if (rc == 0 && file->is_announced && file->gap != 0)
+        capstan_xattr_set(session, file->inode.ino, OWN_XATTR_WRITING,
+                          OWN_XATTR_KILLED, strlen(OWN_XATTR_KILLED),
+                          CAPSTAN_XATTR_REPLACE);
+    else if (rc == 0 && file->is_announced)
         capstan_xattr_remove(session, file->inode.ino, OWN_XATTR_WRITING);
     if (rc == -ESTALE) /* removed while open: nothing to keep */
         rc = 0;
@@ -247,6 +251,10 @@ static int change_size(struct capstan_file *file, const struct ask *ask,
                               &rc));
     if (rc == 0)
         file->is_dirty = true;
+    if (rc == 0 && ask->opcode == PROTO_OP_obj_truncate)
+        write_gap_truncate(&file->gap, ask->size);
+    else if (rc == -ENOSPC && !ask->keeps_size)
+        write_gap_note(&file->gap, ask->from, ask->from + 1, rc);
     first_write_note_change(file);
     return rc;
 }

@@ -61,6 +61,13 @@
 #include <unistd.h>
 #include <utlist.h>
 
+static void note_gap(const struct capstan_request *request)
+{
+    if (request->is_write && request->file->is_announced && request->nruns > 0)
+        write_gap_note(&request->file->gap, request->runs[0].offset,
+                       run_end(&request->runs[request->nruns - 1]), request->rc);
+}
+
 void io_request_fail(struct capstan_request *request, int rc, const char *said,
                      const char *what, ...)
 {
@@ -71,6 +78,7 @@ void io_request_fail(struct capstan_request *request, int rc, const char *said,
     if (request->rc != 0)
         return;
     request->rc = rc;
+    note_gap(request);
     used = snprintf(request->text, room,
                     "%s %s: ", request->is_write ? "write" : "read",
                     request->file->path);
@@ -393,6 +401,7 @@ static enum io_state conclude(struct capstan_request *request)
     if (request->rc == 0 && request->nruns > 0 && io_has_steps(request))
         cli_journal_written(request->session->journal,
                             run_end(&request->runs[request->nruns - 1]));
+    note_gap(request);
     return finish(request);
 }
 

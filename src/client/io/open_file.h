@@ -9,6 +9,7 @@
 #ifndef CAPSTAN_CLIENT_OPEN_FILE_H
 #define CAPSTAN_CLIENT_OPEN_FILE_H
 
+#include "base/write_gap.h"
 #include "client/cli.h"
 
 struct capstan_file {
@@ -42,6 +43,7 @@ struct capstan_file {
     bool has_caller; /* else its requests count for the session's */
     struct capstan_caller caller;
     struct capstan_file_traffic traffic;
+    _Atomic uint64_t gap;                 /* base/write_gap.h */
     const _Atomic uint64_t *lease_end_ns; /* capstan_file_write_under() */
     struct readahead *readahead;     /* NULL: nothing was read yet */
     struct coded_file *coded;        /* NULL: it was never read as a coded file */

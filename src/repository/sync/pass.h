@@ -21,8 +21,8 @@
 
 #define PASS_PATH_MAX (2 * PATH_MAX)
 #define COMPARE_NOT_CLOSED                                                     \
-    "a program has emptied it and has not closed it; if that program has "     \
-    "died, --overwrite copies all the same"
+    "a program has emptied it and has not closed it, or a write has failed; "  \
+    "if that program has ended, --overwrite copies all the same"
 #define STAGE_IN_DAMAGED                                                       \
     "is damaged: its bytes are not those of its commit; remove it, or "        \
     "`touch` "                                                                 \

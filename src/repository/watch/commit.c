@@ -775,8 +775,9 @@ int commit_set_aside(struct committer *committer, struct cut *cut)
     sync->options.is_deleting = sync->options.is_updating = false;
     if ((rc = sync_pass(sync, &cut->tree, SYNC_ALL)) == 0)
         sync_tell(sync, sync->from, cut->emptied,
-                  "a program has emptied it and has not closed it; so commit "
-                  "%" PRIu64 " stays the last, and the newer files are in %s",
+                  "a program has emptied it and has not closed it, or a write "
+                  "has failed; so commit %" PRIu64
+                  " stays the last, and the newer files are in %s",
                   sync->report.commit, sync->to->top);
     fs_close(sync->to);
     sync->to = repo;
