@@ -43,6 +43,10 @@ struct capstan_unsynced {
 void capstan_file_share(struct capstan_file *file,
                         struct capstan_unsynced *record);
 
+/** Leave the mark of an open writer (CAPSTAN_OPEN_ANNOUNCE) for the caller to remove.
+ *  @return true if this opening has set one. */
+bool capstan_file_take_mark(struct capstan_file *file);
+
 /** Hand over what a sync must know of the file's changes: this opening forgets
  *  them. All words 0: there are none. */
 void capstan_unsynced_take(struct capstan_file *file,

@@ -19,6 +19,7 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/wait.h>
 #include <unistd.h>
 
 #define ENV_MAX 4096
@@ -216,6 +217,57 @@ PX_EXPORT int wordexp(const char *words, void *result, int flags)
 {
     hand_on();
     return px_real()->wordexp(words, result, flags);
+}
+
+/*
+ * Ends of programs, which tell whether a file is finished.
+ */
+
+/* Shells end so. Other statuses come from signal handlers too, which must not wait. */
+PX_EXPORT void _exit(int status)
+{
+    if (status == 0)
+        px_close_marked();
+    px_real()->_exit(status);
+    unreachable();
+}
+
+static atomic_uint kills, last_kill;
+
+unsigned px_last_kill(void)
+{
+    return last_kill;
+}
+
+/* SIGPIPE is a normal end in a pipeline. A shell passes a kill on as 128 + signal,
+ * and timeout(1) as 124. */
+static pid_t note_end(pid_t pid, const int *status)
+{
+    int number;
+
+    if (pid <= 0 || status == NULL || !(WIFSIGNALED(*status) || WIFEXITED(*status)))
+        return pid;
+    number = WIFSIGNALED(*status) ? WTERMSIG(*status) : WEXITSTATUS(*status) - 128;
+    if (number != SIGPIPE)
+        last_kill = (number > 0 && number <= SIGSYS) || WEXITSTATUS(*status) == 124
+                        ? ++kills
+                        : 0;
+    return pid;
+}
+
+PX_EXPORT pid_t waitpid(pid_t pid, int *status, int options)
+{
+    return note_end(px_real()->waitpid(pid, status, options), status);
+}
+
+PX_EXPORT pid_t wait3(int *status, int options, struct rusage *usage)
+{
+    return note_end(px_real()->wait3(status, options, usage), status);
+}
+
+PX_EXPORT pid_t wait4(pid_t pid, int *status, int options, struct rusage *usage)
+{
+    return note_end(px_real()->wait4(pid, status, options, usage), status);
 }
 
 /*

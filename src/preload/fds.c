@@ -3,8 +3,9 @@
  * Descriptors that are ours: a table from number to open file.
  *
  * The memory file behind a descriptor is named
- * "capstan.<inode>.<flags>.<what>.<pass>", all in hexadecimal, by which a
- * program finds after exec what it was given.
+ * "capstan.<inode>.<flags>.<what>.<pass>.<marker>", all in hexadecimal, by which a
+ * program finds after exec what it was given. The process that has marked a file as being
+ * written removes the mark at its last close, whatever program it runs by then.
  *
  * Making that file costs as much as a request. So a new descriptor is a copy of the
  * *blank*, a memory file that names no inode, and its offset is in our memory. It gets
@@ -23,6 +24,7 @@
 #include "base/array.h"
 #include "base/log.h"
 #include "base/mem.h"
+#include "base/own_xattrs.h"
 #include "base/text.h"
 #include "preload/real.h"
 #include "posix/read_queue.h"
@@ -128,18 +130,42 @@ struct px_open *px_get(int fd)
     return px_has(fd) ? get(fd) : NULL;
 }
 
+static bool is_marked(const struct px_open *open)
+{
+    return open->marker == table.pid;
+}
+
+/* True if the process has left the writing to a child, which was killed. A shell and
+ * timeout(1) then close the file, but do not finish it. */
+static bool is_cut_short(struct capstan_session *session, const struct px_open *open)
+{
+    struct capstan_stat stat;
+
+    return !open->is_used && px_last_kill() > open->kills &&
+           capstan_inode_stat(session, open->ino, &stat) == 0 && stat.size > 0;
+}
+
+static void end_mark(struct capstan_session *session, struct px_open *open,
+                     bool is_durable)
+{
+    if (is_durable && is_marked(open) && !is_cut_short(session, open))
+        capstan_xattr_remove(session, open->ino, OWN_XATTR_WRITING);
+    open->marker = 0;
+}
+
 /* Close the file in the session, if it is open there. @return 0 or a code. */
 static int close_file(struct px_open *open)
 {
     struct capstan_session *session;
     int rc;
 
-    if (open->file == NULL)
+    if (open->file == NULL && !is_marked(open))
         return 0;
     rc = px_enter_for(open, &session);
     if (rc != 0)
         return rc;
     rc = capstan_file_close(&open->file);
+    end_mark(session, open, rc == 0);
     px_leave();
     return rc;
 }
@@ -210,12 +236,12 @@ static int deny_access(int fd, int flags)
 
 static int make_fd(const struct px_open *open, int flags)
 {
-    char name[64 + CAPSTAN_PASS_MAX];
+    char name[80 + CAPSTAN_PASS_MAX];
     int fd, rc = -EMFILE;
 
     TEXT_JOIN(name, "capstan.", TEXT_NUMBER(open->ino, 16), ".",
               TEXT_NUMBER((unsigned)open->flags, 16), open->is_directory ? ".1." : ".0.",
-              open->pass);
+              open->pass, ".", TEXT_NUMBER((unsigned)open->marker, 16));
     fd = px_real()->memfd_create(name, MFD_ALLOW_SEALING |
                                            (flags & O_CLOEXEC ? MFD_CLOEXEC : 0));
     if (fd < 0)
@@ -418,6 +444,7 @@ void px_forget_files(void)
         if (open == NULL)
             continue;
         open->file = NULL;
+        open->marker = 0;
         open->queued = NULL;
         pthread_mutex_init(&open->offset_lock, NULL);
     }
@@ -433,22 +460,34 @@ void px_show_passes(struct capstan_session *session)
     }
 }
 
-void px_close_files(void)
+static void close_all(bool is_only_marked)
 {
-    if (px_is_borrowed())
+    if (!table.has_had_any || px_is_inside() || px_is_borrowed())
         return;
     for (int fd = 0; fd <= table.top; fd++) {
         struct px_open *open = px_get(fd);
 
         if (open == NULL)
             continue;
-        close_file(open);
+        if (!is_only_marked || is_marked(open))
+            close_file(open);
         px_put(open);
     }
 }
 
-/* A close would give up the hold on a removed file. */
-static int sync_changed(struct px_open *open)
+void px_close_files(void)
+{
+    close_all(false);
+}
+
+void px_close_marked(void)
+{
+    close_all(true);
+}
+
+/* A close would give up the hold on a removed file.
+ * @param is_ending  exec(2) will close its only descriptor. */
+static int sync_changed(struct px_open *open, bool is_ending)
 {
     uint64_t changes[CAPSTAN_UNSYNCED_WORDS] = {};
     struct capstan_session *session;
@@ -469,6 +508,8 @@ static int sync_changed(struct px_open *open)
         rc = 0;
     if (rc != 0)
         log_error("no program is executed: %s", capstan_session_error(session));
+    else if (is_ending)
+        end_mark(session, open, true);
     px_leave();
     return rc;
 }
@@ -482,7 +523,8 @@ int px_sync_files(void)
 
         if (open == NULL)
             continue;
-        rc = sync_changed(open);
+        rc = sync_changed(open, open->users == 2 && /* the number, and this call */
+                                    px_real()->fcntl(fd, F_GETFD) == FD_CLOEXEC);
         px_put(open);
     }
     return rc;
@@ -519,12 +561,27 @@ struct px_open *px_get_mounted(int fd, uint64_t ino)
     return open;
 }
 
+/* Descriptors of one marked file share an entry, so that the last close is known. */
+static struct px_open *get_marked(uint64_t ino, int flags)
+{
+    for (int fd = 0; fd <= table.top; fd++) {
+        struct px_open *open = get(fd);
+
+        if (open != NULL && is_marked(open) && open->ino == ino && !open->is_blank &&
+            (open->flags & (O_ACCMODE | O_APPEND)) == (flags & (O_ACCMODE | O_APPEND)))
+            return open;
+        if (open != NULL)
+            px_put(open);
+    }
+    return NULL;
+}
+
 /* Put a descriptor into the table if its memory file is one of ours. */
-static bool adopt(int fd)
+static bool adopt(int fd, bool is_inherited)
 {
     char link[64], name[256];
     unsigned long long ino;
-    unsigned flags, is_directory;
+    unsigned flags, is_directory, marker = 0;
     struct px_open *open;
     int pass = 0; /* where it begins */
     ssize_t len;
@@ -537,9 +594,13 @@ static bool adopt(int fd)
     if (sscanf(name, "/memfd:" NAME_FORMAT "%n", &ino, &flags, &is_directory,
                &pass) != 3)
         return false;
-    open = new_unopened(ino, (int)flags);
-    if (open == NULL)
+    if (is_inherited && pass > 0)
+        sscanf(name + pass + strcspn(name + pass, "."), ".%x", &marker);
+    open = marker != 0 ? get_marked(ino, (int)flags) : NULL;
+    if (open == NULL && (open = new_unopened(ino, (int)flags)) == NULL)
         return false;
+    if (marker == (unsigned)table.pid)
+        open->marker = table.pid;
     open->is_directory = is_directory != 0;
     if (pass > 0)
         sscanf(name + pass, "%95[0-9a-f]", open->pass);
@@ -559,7 +620,7 @@ bool px_fd_adopt(int fd, const char *path, char name_out[32])
         !S_ISREG(attr.st_mode) || attr.st_nlink != 0 || attr.st_size != 0)
         return false;
     snprintf(name_out, 32, "/dev/fd/%d", fd);
-    return !px_is_borrowed() && adopt(fd);
+    return !px_is_borrowed() && adopt(fd, false);
 }
 
 /* Descriptors that are copies of one another share an offset, in the kernel,
@@ -574,7 +635,7 @@ void px_fds_init(void)
         int fd = atoi(entry->d_name);
 
         if (entry->d_name[0] != '.' && is_number(fd))
-            adopt(fd);
+            adopt(fd, true);
     }
     if (dir != NULL)
         px_real()->closedir(dir);

@@ -109,6 +109,8 @@ static int open_file(struct capstan_session *session, const char *path,
     if (rc != 0)
         return rc;
     open->ino = capstan_file_ino(open->file);
+    open->marker = capstan_file_take_mark(open->file) ? getpid() : 0;
+    open->kills = px_last_kill();
     share(open);
     return 0;
 }
@@ -184,6 +186,7 @@ static int px_file(struct capstan_session *session, struct px_open *open,
         return -EISDIR;
     if (open->file == NULL)
         rc = open_again(session, open);
+    open->is_used = true;
     *file_out = open->file;
     return rc;
 }

@@ -56,6 +56,9 @@ struct px_open {
     bool is_mounted; /* the descriptor is the kernel's, on a mount */
     atomic_bool is_blank; /* its only descriptor is a copy of the blank */
     off_t offset;         /* while it is; by the table's lock */
+    _Atomic pid_t marker; /* the process that removes OWN_XATTR_WRITING; or 0 */
+    unsigned kills;       /* px_last_kill() at the open */
+    bool is_used;         /* by this program; by the session's lock */
     struct capstan_file *file; /* by the session's lock; NULL: open it first */
     struct capstan_unsynced unsynced; /* file's; a fork copies it */
     _Atomic(struct capstan_opened *) opened; /* until the read queue takes it */
@@ -134,6 +137,9 @@ void px_show_passes(struct capstan_session *session);
 
 /** Everything that the process wrote is made durable, as close(2) would. */
 void px_close_files(void);
+
+/** Close only the files that the process has marked as being written. */
+void px_close_marked(void);
 
 /** Sync the open files that the process has changed. @return 0 or a code. */
 int px_sync_files(void);
@@ -331,6 +337,9 @@ void px_fds_closed(unsigned first, unsigned last);
 bool px_is_borrowed(void);
 
 /* --- exec.c ------------------------------------------------------- */
+
+/** A number that each killed child gets anew; 0 if the last child has ended by itself. */
+unsigned px_last_kill(void);
 
 /** False on processors for which vfork(2) is not wrapped. */
 extern const bool px_sees_vfork;

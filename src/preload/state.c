@@ -414,9 +414,9 @@ int px_before_exec(void)
     if (is_inside || !px_is_on())
         return;
     px_stdio_flush();
+    px_close_files();
     if (state.session == NULL || state.pid != getpid())
         return;
-    px_close_files();
     sync_names();
     end_grants();
     pthread_mutex_lock(&state.lock); /* libfabric's destructor comes next */

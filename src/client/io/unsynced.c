@@ -170,3 +170,11 @@ void capstan_file_share(struct capstan_file *file,
         cli_unsynced_seen(record, load(&file->unsynced->home));
     file->unsynced = record;
 }
+
+bool capstan_file_take_mark(struct capstan_file *file)
+{
+    bool is_announced = file->is_announced;
+
+    file->is_announced = false;
+    return is_announced;
+}
