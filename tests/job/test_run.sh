@@ -214,6 +214,38 @@ runs 0 "" true
 is_clean || fail "a later run leaves $(ls "$scratch" .capstan)"
 echo "ok: SIGKILL"
 
+# late FIRST SECOND: a job is killed whole, another runs, and then the first is rescued.
+late() {
+    rm -rf out running end
+    runs 0 "" --out out=/run capstan put count /run/old
+    setsid capstan run --scratch "$scratch" --out out=/run bash -c \
+        "echo >running; until [ -e stopped ]; do sleep 0.1; done; $1
+        rm stopped; sleep 600" 2>report &
+    background=$!
+    soon test -s running
+    dead=$(echo "$scratch"/*)
+    kill -STOP "$(watcher)"
+    : >stopped
+    soon test ! -e stopped
+    kill -KILL "$(pgrep -P "$background" -f 'part --guard')"
+    kill -KILL "-$background" "$(watcher)" "$(cat "$dead/s1.pid")"
+    ends 137
+    runs 0 "" --out out=/run bash -c "$2"
+    capstan commits out >before
+    gives 0 "all is exported" run --rescue "$dead"
+    capstan commits out >after
+}
+late 'echo 1 >capstan:/run/result' 'echo 2 >capstan:/run/result; echo 2 >capstan:/run/old'
+has out/result 2 && has out/.capstan-commits/aside/*/result 1
+cmp before after && grep "stays the last" said || fail "a late rescue has made a commit"
+late 'exec 3>capstan:/run/ckpt.tmp; printf half >&3' 'echo 2 >capstan:/run/result'
+cmp before after && [ ! -e out/ckpt.tmp ] || fail "a late rescue adds an unfinished file"
+has out/.capstan-commits/aside/*/ckpt.tmp half
+late 'echo 1 >capstan:/run/mine' 'echo 2 >capstan:/run/result'
+has out/mine 1 && has out/result 2
+is_clean || fail "a late rescue leaves $(ls "$scratch" .capstan)"
+echo "ok: late rescues, and jobs that share a repository"
+
 SLURM_JOB_ID=7 sh -c 'export SLURM_TASK_PID=$$; capstan up; capstan down --purge; :' 2>said
 grep "not this job's cluster" said || fail "a job purges its submitter's cluster"
 env -u CAPSTAN_CLUSTER capstan stat /own || fail "the user's own cluster is gone"

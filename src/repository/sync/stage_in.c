@@ -17,6 +17,7 @@
 
 #include <capstan/inode.h>
 
+#include "base/clock.h"
 #include "base/hash.h"
 #include "base/mem.h"
 #include "base/own_xattrs.h"
@@ -484,7 +485,7 @@ uint64_t stage_in_top(struct fs *inside)
 void stage_in_read_base(struct fs *inside, const struct fs *repo,
                         struct stage_in_base *base)
 {
-    char name[64], text[80] = "";
+    char name[64], text[96] = "";
     size_t length;
 
     *base = (struct stage_in_base){.exists = false};
@@ -492,18 +493,19 @@ void stage_in_read_base(struct fs *inside, const struct fs *repo,
     base->exists =
         capstan_xattr_get(inside->session, stage_in_top(inside), name, text,
                           sizeof(text) - 1, &length) == 0 &&
-        sscanf(text, "%" SCNx64 " %" SCNu64 " %" SCNu64, &base->series,
-               &base->number, &base->newest) == 3;
+        sscanf(text, "%" SCNx64 " %" SCNu64 " %" SCNu64 " %" SCNd64,
+               &base->series, &base->number, &base->newest,
+               &base->time_ns) >= 3;
 }
 
 static void write_base(struct fs *inside, const struct fs *repo,
                        const struct stage_in_base *base)
 {
-    char name[64], text[80];
+    char name[64], text[96];
 
     snprintf(name, sizeof(name), XATTR_BASE, stage_in_hash_place(repo));
-    snprintf(text, sizeof(text), "%" PRIx64 " %" PRIu64 " %" PRIu64,
-             base->series, base->number, base->newest);
+    snprintf(text, sizeof(text), "%" PRIx64 " %" PRIu64 " %" PRIu64 " %" PRId64,
+             base->series, base->number, base->newest, base->time_ns);
     capstan_xattr_set(inside->session, stage_in_top(inside), name, text,
                       strlen(text), 0);
 }
@@ -526,7 +528,8 @@ int stage_in_end(struct sync *sync, int rc)
                        patterns->count > 0 || patterns->has_list
                            ? 0
                            : staging->commits.last.series,
-                       sync->report.commit, staging->commits.newest});
+                       sync->report.commit, staging->commits.newest,
+                       (int64_t)clock_wall(clock_real())});
     commits_fini(&staging->commits);
     commit_fini(&staging->older);
     inventory_fini(&staging->hidden);

@@ -16,6 +16,7 @@ struct stage_in_base {
     uint64_t series;
     uint64_t number; /* of the commit that it got */
     uint64_t newest; /* higher if a damaged commit was passed over */
+    int64_t time_ns; /* files that it got are older; 0: unknown */
 };
 
 /** List a source outside the cluster, as its last commit has it. */

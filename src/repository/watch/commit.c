@@ -83,6 +83,42 @@ bool commit_has_open(const struct committer *committer, const char *key)
            entry->state != STATE_CLOSED;
 }
 
+static bool is_others(const struct committer *committer,
+                      const struct commit_entry *entry)
+{
+    return entry != NULL && !commit_is_ours(committer, entry);
+}
+
+bool commit_is_superseded(const struct committer *committer,
+                          const struct inventory *tree)
+{
+    const struct commit *last = &committer->commits.last;
+
+    if (last->number == 0 ||
+        commit_is_ours(committer,
+                       &(struct commit_entry){.number = last->number,
+                                              .writer = last->writer}))
+        return false;
+    for (size_t i = 0; i < tree->count; i++) {
+        struct item item = tree->items[i];
+        const struct commit_entry *entry, *removed;
+
+        if (item.entry.type != FS_FILE ||
+            item.entry.mtime_ns < committer->base.time_ns)
+            continue;
+        entry = commit_find(&last->names, item.entry.key);
+        removed = commit_find(&last->removed, item.entry.key);
+        choose_read_mark(committer->sync->session, &item);
+        if (is_others(committer, entry) ||
+            (entry == NULL && removed != NULL &&
+             removed->number > committer->base.newest &&
+             commit_matches(removed, &item.entry)) ||
+            (item.is_open && (entry == NULL || entry->state != STATE_OPEN)))
+            return true;
+    }
+    return false;
+}
+
 bool commit_is_leftover(const struct export *export, const char *key)
 {
     struct commit_list leftovers = {export->intent.names.entries,
@@ -773,7 +809,13 @@ int commit_set_aside(struct committer *committer, struct cut *cut)
     sync->helpers = NULL;
     sync->options.is_overwriting = true;
     sync->options.is_deleting = sync->options.is_updating = false;
-    if ((rc = sync_pass(sync, &cut->tree, SYNC_ALL)) == 0)
+    if ((rc = sync_pass(sync, &cut->tree, SYNC_ALL)) == 0 &&
+        cut->emptied == NULL)
+        tool_error(repo->top,
+                   "another job has gone on here; so commit %" PRIu64
+                   " stays the last, and the rescued files are in %s",
+                   committer->commits.last.number, sync->to->top);
+    else if (rc == 0)
         sync_tell(sync, sync->from, cut->emptied,
                   "a program has emptied it and has not closed it, or a write "
                   "has failed; so commit %" PRIu64

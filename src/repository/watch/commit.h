@@ -81,6 +81,11 @@ bool commit_was_seen(const struct committer *committer,
 /** True if this export has last committed a file while that was open. */
 bool commit_has_open(const struct committer *committer, const char *key);
 
+/** True if another export has made the last commit, which this tree would spoil: by
+ *  an unfinished file, or by one that the other has written or removed since. */
+bool commit_is_superseded(const struct committer *committer,
+                          const struct inventory *tree);
+
 /** True if an export that made no commit may have written this key in S3. */
 bool commit_is_leftover(const struct export *export, const char *key);
 

@@ -12,7 +12,10 @@
 #include <string.h>
 #include <unistd.h>
 
+#include <capstan/tier.h>
+
 #include "admin/deploy/exports.h"
+#include "admin/deploy/job.h"
 #include "base/clock.h"
 #include "base/commit_status.h"
 #include "base/mem.h"
@@ -51,6 +54,7 @@ struct watch {
     uint64_t spent_ns;                     /* by the last look */
     unsigned spoils, failures;             /* of exports in a row */
     bool was_overtaken, has_seen_hint, has_desk;
+    bool is_late; /* a rescue after another job: it makes no commit */
     struct capstan_session *desk_session;
     uint64_t place; /* stage_in_hash_place() */
     _Atomic bool is_hinted, has_result, is_over;
@@ -429,6 +433,10 @@ static void work_until_end(struct watch *watch,
             watch->pending != NULL ? watch->pending : watch->running;
 
         assert_invariants(watch);
+        if (watch->is_late) {
+            usleep(CLOSE_POLL_US);
+            continue;
+        }
         tend(watch, watch->last);
         if (watch->has_result) {
             await_export(watch);
@@ -477,7 +485,7 @@ static int take_last_cut(struct watch *watch, struct cut **cut_out)
         tool_path(emptied, "%s", choose_find_emptied(cutter));
     if (insist(watch, COMMIT_LAST, ticket, cut_out) != 0)
         return -1;
-    if (inventory_find(&(*cut_out)->tree, emptied) != NULL &&
+    if (inventory_find(&(*cut_out)->tree, emptied) != NULL && !watch->is_late &&
         !watch->sync->options.is_overwriting)
         (*cut_out)->emptied =
             inventory_find(&(*cut_out)->tree, emptied)->entry.key;
@@ -513,7 +521,7 @@ static int commit_last(struct watch *watch)
         struct cut *cut = NULL;
 
         if ((rc = take_last_cut(watch, &cut)) == 0)
-            rc = cut->emptied != NULL
+            rc = cut->emptied != NULL || watch->is_late
                      ? keep_old_file(watch, cut)
                      : commit_cut(&watch->committer, cut, watch->last);
         watch->number = sync->report.commit;
@@ -523,7 +531,7 @@ static int commit_last(struct watch *watch)
                        ? &watch->status.failed
                        : &watch->status.safe,
                    cut->ticket);
-        if (rc >= 0 && cut->emptied == NULL)
+        if (rc >= 0 && cut->emptied == NULL && !watch->is_late)
             tend(watch, cut);
         watch->cutter.is_outrun =
             i + 2 < SPOILS_MAX; /* a snapshot can be lost */
@@ -543,6 +551,29 @@ static int commit_last(struct watch *watch)
  * Start and end.
  */
 
+static bool is_rescue(const struct sync_options *options)
+{
+    struct job job;
+
+    return options->is_watching && options->is_updating &&
+           options->place.root != NULL && job_read(options->place.root, &job) &&
+           (job.flags & JOB_RUN);
+}
+
+/* True if a late rescue must keep a file. Bytes that the cluster lacks came from the
+ * repository, or have gone there. */
+static bool is_only_here(struct watch *watch, const struct fs_entry *file)
+{
+    const struct commit_entry *entry =
+        commit_find(&watch->committer.commits.last.names, file->key);
+    struct capstan_tier_stat tier;
+
+    return (entry == NULL || !commit_matches(entry, file)) &&
+           (file->type != FS_FILE ||
+            capstan_tier_stat(watch->eye.session, file->ino, &tier) != 0 ||
+            tier.state != CAPSTAN_ABSENT);
+}
+
 /* Find the files that the repository has already, and list them in a commit: the
  * program may remove them before the next one. */
 static int adopt(struct watch *watch)
@@ -557,10 +588,16 @@ static int adopt(struct watch *watch)
         return -1;
     }
     cut->kind = COMMIT_FOUND;
-    if (watch->sync->options.is_dry ||
+    watch->is_late = is_rescue(&watch->sync->options) &&
+                     commit_is_superseded(&watch->committer, &cut->tree);
+    if (watch->sync->options.is_dry || watch->is_late ||
         commit_cut(&watch->committer, cut, watch->last) < 0)
         for (size_t i = 0; i < cut->tree.count; i++)
-            cut->tree.items[i].state = ITEM_DUE;
+            cut->tree.items[i].state =
+                !watch->is_late ||
+                        is_only_here(watch, &cut->tree.items[i].entry)
+                    ? ITEM_DUE
+                    : ITEM_DONE;
     for (size_t i = 0; i < cut->tree.count; i++) {
         /* What --update skips, a rescue must not lose. */
         if (cut->tree.items[i].state == ITEM_FAILED ||
