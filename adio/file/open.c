@@ -139,7 +139,8 @@ static void name_places(MPI_Comm comm, const char *display,
     if (first.place.digest != place->digest)
         adio_error_set(error, -ENOTUNIQ,
                        "%s: ranks would open different files: rank 0 (%s) in "
-                       "%s, rank %d (%s) in %s",
+                       "%s, rank %d (%s) in %s. With `capstan run`, put mpirun "
+                       "after its `--`",
                        display, first.host, first.place.text, rank, mine.host,
                        place->text);
     adio_agree(comm, error);

@@ -65,6 +65,7 @@ try:
 except MPI.Exception as error:
     assert error.Get_error_class() == MPI.ERR_NOT_SAME, error
     assert "ranks would open different files" in str(error), error
+    assert "put mpirun after" in str(error), error
 else:
     raise SystemExit("opened in two clusters")
 END

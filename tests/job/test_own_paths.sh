@@ -28,8 +28,9 @@ wait $background || fail "the first job"
 background=
 ! grep "point outside" "$work/told" || fail "a link within the output"
 grep -q "new.*Read-only file system" "$work/told" || fail "a write below the import"
-! grep "in place of --import" "$work/told" || fail "a program that has succeeded gets advice"
-runs 1 "$home/data: if the program has failed to write here" --import data touch data/new
+runs 1 "Read-only file system" --import data touch data/new
+runs 1 "" --import data false
+! grep "in place of --import" "$work/told" || fail "a program that has written nothing gets advice"
 [ "$(xargs <run/sub/absolute)" = "1 2 old" ] || fail "the result"
 [ "$(echo run/* data/*)" = "run/sub run/sum data/first data/sub" ] || fail "$(ls run data)"
 echo "ok: relative paths, links, and a removal"
@@ -94,6 +95,11 @@ rm guest/a
 guest '[ "$(echo guest/*)" = guest/added ]; [ ! -e farm/gone ]'
 rm -r guest
 guest '[ -z "$(ls -A guest)" ]'
+as_user capstan chmod --root "$nvme/shared" 555 "$home" || fail "chmod"
+for option in --import --out; do
+    as_user capstan run --root "$nvme/shared" --scratch "$nvme" $option data true 2>&1 |
+        grep DIR=/PATH || fail "$option names no remedy for a closed directory"
+done
 as_user capstan down --purge --root "$nvme/shared" || fail "down"
 echo "ok: a shared cluster shows the directories as they are"
 

@@ -119,18 +119,10 @@ static int tell_missed(const struct run *run, int fd)
 
 bool run_view_report(const struct run *run)
 {
-    bool has_failed = run->program.status > 0 && run->program.status < 126 &&
-                      run->program.last_signal == 0;
     char missed[VIEW_MISSED_MAX] = "";
 
     if (!run_has_view(run))
         return true;
-    /* Linux refuses such writes by itself, so only the program knows of them. */
-    for (unsigned i = 0; has_failed && i < run->npaths; i++)
-        if (run->paths[i].typed != NULL && run->paths[i].is_import)
-            tool_error(run->paths[i].repository,
-                       "if the program has failed to write here, give it "
-                       "--out in place of --import");
     if (run_child_ask(run, tell_missed, missed, sizeof(missed)) != 0 ||
         *missed == '\0')
         return true;

@@ -156,6 +156,17 @@ static int make_directories(struct capstan_session *session, const char *whole)
     return rc == -EEXIST ? 0 : rc;
 }
 
+static int refuse_own_path(struct capstan_session *session,
+                           const struct run_path *path)
+{
+    return tool_fail(path->typed,
+                     "cannot have its own path in this cluster (%s). Give "
+                     "each directory as DIR=/PATH, with a PATH where you may "
+                     "write in the cluster, and let the program use "
+                     "capstan:/PATH",
+                     capstan_session_error(session));
+}
+
 /* Jobs that gave one path to different repositories would mix their files. */
 static int claim(struct capstan_session *session, const struct run_path *path)
 {
@@ -167,6 +178,8 @@ static int claim(struct capstan_session *session, const struct run_path *path)
 
     if (rc == 0)
         rc = capstan_resolve(session, inside, 0, &ino);
+    if (rc == -EACCES && path->typed != NULL)
+        return refuse_own_path(session, path);
     if (rc != 0)
         return tool_session_fail(session, inside);
     if (capstan_xattr_get(session, ino, OWNER_XATTR, owner, CAPSTAN_XATTR_MAX,
@@ -187,6 +200,19 @@ static int claim(struct capstan_session *session, const struct run_path *path)
         owner, path->repository);
 }
 
+static int check_parent(struct capstan_session *session,
+                        const struct run_path *path)
+{
+    char parent[PATH_MAX];
+
+    tool_path(parent, "%s", tool_remote(path->inside));
+    strrchr(parent, '/')[1] = '\0';
+    return make_directories(session, parent) == -EACCES ||
+                   capstan_access(session, parent, W_OK) == -EACCES
+               ? refuse_own_path(session, path)
+               : 0;
+}
+
 /* An import's directory is claimed once it exists: `import` chooses its width. */
 static int claim_all(const struct run *run, int fd)
 {
@@ -199,6 +225,8 @@ static int claim_all(const struct run *run, int fd)
             (path->is_import && capstan_stat(session, tool_remote(path->inside),
                                              &(struct capstan_stat){0}) == 0))
             rc = claim(session, path);
+        else if (path->is_import && path->typed != NULL)
+            rc = check_parent(session, path);
     capstan_session_close(&session);
     return run_child_answer(fd, &rc, sizeof(rc));
 }
