@@ -47,6 +47,9 @@ void capstan_file_share(struct capstan_file *file,
  *  @return true if this opening has set one. */
 bool capstan_file_take_mark(struct capstan_file *file);
 
+/** True if a write by this opening has failed and was not repeated. The mark must then stay. */
+bool capstan_file_has_gap(const struct capstan_file *file);
+
 /** Hand over what a sync must know of the file's changes: this opening forgets
  *  them. All words 0: there are none. */
 void capstan_unsynced_take(struct capstan_file *file,

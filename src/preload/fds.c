@@ -145,10 +145,15 @@ static bool is_cut_short(struct capstan_session *session, const struct px_open *
            capstan_inode_stat(session, open->ino, &stat) == 0 && stat.size > 0;
 }
 
-static void end_mark(struct capstan_session *session, struct px_open *open,
-                     bool is_durable)
+static bool has_gap(const struct px_open *open)
 {
-    if (is_durable && is_marked(open) && !is_cut_short(session, open))
+    return open->file != NULL && capstan_file_has_gap(open->file);
+}
+
+static void end_mark(struct capstan_session *session, struct px_open *open,
+                     bool is_finished)
+{
+    if (is_finished && is_marked(open) && !is_cut_short(session, open))
         capstan_xattr_remove(session, open->ino, OWN_XATTR_WRITING);
     open->marker = 0;
 }
@@ -157,6 +162,7 @@ static void end_mark(struct capstan_session *session, struct px_open *open,
 static int close_file(struct px_open *open)
 {
     struct capstan_session *session;
+    bool is_whole;
     int rc;
 
     if (open->file == NULL && !is_marked(open))
@@ -164,8 +170,9 @@ static int close_file(struct px_open *open)
     rc = px_enter_for(open, &session);
     if (rc != 0)
         return rc;
+    is_whole = !has_gap(open);
     rc = capstan_file_close(&open->file);
-    end_mark(session, open, rc == 0);
+    end_mark(session, open, rc == 0 && is_whole);
     px_leave();
     return rc;
 }
@@ -509,7 +516,7 @@ static int sync_changed(struct px_open *open, bool is_ending)
     if (rc != 0)
         log_error("no program is executed: %s", capstan_session_error(session));
     else if (is_ending)
-        end_mark(session, open, true);
+        end_mark(session, open, !has_gap(open));
     px_leave();
     return rc;
 }

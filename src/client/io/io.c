@@ -63,7 +63,7 @@
 
 static void note_gap(const struct capstan_request *request)
 {
-    if (request->is_write && request->file->is_announced && request->nruns > 0)
+    if (request->is_write && request->nruns > 0)
         write_gap_note(&request->file->gap, request->runs[0].offset,
                        run_end(&request->runs[request->nruns - 1]), request->rc);
 }

@@ -178,3 +178,8 @@ bool capstan_file_take_mark(struct capstan_file *file)
     file->is_announced = false;
     return is_announced;
 }
+
+bool capstan_file_has_gap(const struct capstan_file *file)
+{
+    return file->gap != 0;
+}
