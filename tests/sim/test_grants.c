@@ -936,7 +936,9 @@ static bool shared_directory_is_cheap(void)
             capstan_lookup_at(sim.clients[0], dir, name, 0, &stat) == 0 &&
             load_value(sim.clients[0], stat.ino, &(unsigned){0}) == 0;
     }
-    is_right &= sim.clients[0]->started - started < HARD_FILES / 8;
+    /* Pages come once a quarter of a group has been looked up. */
+    is_right &=
+        sim.clients[0]->started - started < GRANT_GROUP / 4 + HARD_FILES / 8;
     for (unsigned i = 0; i < 2 * HARD_FILES; i++) {
         struct capstan_session *mount = sim.clients[i % 2];
 
