@@ -180,4 +180,5 @@ done
 cat "$work"/job-*.log
 on h4 0 "" "$capstan" umount "$work/mnt"
 on h4 4 "skipped: the copy on server s3" "$capstan" fsck --root "$root"
-! grep "^target" "$work/said" | grep -v "skipped: the copy on server s3" || fail "fsck"
+sed "/skipped: the copy on server s3/d" "$work/said" >"$work/rest"
+! grep "^target" "$work/rest" || fail "fsck"
