@@ -292,6 +292,12 @@ void kit_server_stop(struct kit_server *server)
     close(server->out);
 }
 
+void kit_server_pause(const struct kit_server *server)
+{
+    kill(server->pid, SIGSTOP);
+    waitpid(server->pid, NULL, WUNTRACED);
+}
+
 void kit_server_kill(struct kit_server *server)
 {
     kill(server->pid, SIGKILL);

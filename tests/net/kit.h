@@ -96,6 +96,9 @@ void kit_server_stop(struct kit_server *server);
 /** kill -9 and reap. Start it again there, so that its remains are found. */
 void kit_server_kill(struct kit_server *server);
 
+/** Send SIGSTOP, and wait until all of the server's threads have stopped. */
+void kit_server_pause(const struct kit_server *server);
+
 /** Ask a server and wait for the answer. @return 0, the error, or -ETIMEDOUT.
  */
 int kit_ask(struct kit_end *end, uint64_t peer, uint32_t number);

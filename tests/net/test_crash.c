@@ -138,7 +138,7 @@ static void test_death_ends_everything_under_way(void)
     CU_ASSERT_EQUAL_FATAL(kit_open(&end, provider, NULL, 8), 0);
     CU_ASSERT_EQUAL(net_peer_resolve(end.net, "127.0.0.1", service, &peer), 0);
     CU_ASSERT_EQUAL_FATAL(kit_ask(&end, peer, 1), 0);
-    kill(server.pid, SIGSTOP);
+    kit_server_pause(&server);
     for (unsigned i = 0; i < N; i++) {
         calls[i] = (struct kit_call){.op.done = on_done};
         CU_ASSERT_EQUAL_FATAL(net_read(end.net, &calls[i].op, peer, memory[i],
@@ -178,7 +178,7 @@ static void test_death_of_one_leaves_the_other(void)
             net_peer_resolve(end.net, "127.0.0.1", service[i], &peers[i]), 0);
         CU_ASSERT_EQUAL_FATAL(kit_ask(&end, peers[i], i), 0);
     }
-    kill(servers[0].pid, SIGSTOP);
+    kit_server_pause(&servers[0]);
     calls[0] = (struct kit_call){.op.done = on_done};
     CU_ASSERT_EQUAL_FATAL(net_read(end.net, &calls[0].op, peers[0], memory[0],
                                    65536, NULL, servers[0].remote.addr,

@@ -95,6 +95,13 @@ static inline void own_etcd_end(struct own_etcd *etcd, unsigned member)
     etcd->pids[member] = 0;
 }
 
+/* The member's threads can still answer after kill() has returned. */
+static inline void own_etcd_pause(struct own_etcd *etcd, unsigned member)
+{
+    kill(etcd->pids[member], SIGSTOP);
+    waitpid(etcd->pids[member], NULL, WUNTRACED);
+}
+
 static inline void own_etcd_fini(struct own_etcd *etcd)
 {
     for (unsigned i = 0; i < OWN_MEMBERS; i++)

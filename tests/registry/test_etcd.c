@@ -405,8 +405,8 @@ static void test_without_a_majority_operations_end(void)
     timeout_ns = 0;
     open_player(&player, CLUSTER);
     timeout_ns = LIMIT_MS * NS_PER_MS;
-    kill(etcd.pids[0], SIGSTOP);
-    kill(etcd.pids[1], SIGSTOP);
+    own_etcd_pause(&etcd, 0);
+    own_etcd_pause(&etcd, 1);
     CU_ASSERT_NOT_EQUAL(ask_once(&player, REGISTRY_PUT, "alone", "a", 1, 0), 0);
     CU_ASSERT_PTR_NOT_NULL(strstr(player.op.text, "etcd 127.0.0.1:"));
     CU_ASSERT_NOT_EQUAL(ask_once(&player, REGISTRY_GET, "alone", NULL, 0, 0),

@@ -165,7 +165,7 @@ static void test_full_lane_outlasts_a_stop_but_not_a_death(void)
         net_peer_insert(a.net, server.name, server.name_len, &peer), 0);
     CU_ASSERT_EQUAL_FATAL(kit_ask(&a, peer, 1), 0);
     CU_ASSERT_PTR_NOT_NULL_FATAL(peer_of(&a, peer)->lane);
-    kill(server.pid, SIGSTOP);
+    kit_server_pause(&server);
     fill_lane(peer, calls);
     until_ns = clock_now(clock_real()) + 5 * NS_PER_SEC / 2;
     while (clock_now(clock_real()) < until_ns)
