@@ -68,6 +68,7 @@ runs 125 "count" --out count/below=/run touch started
 runs 125 "multiple of 4096" --stripe-size 5000 touch started
 mkdir -m 555 closed
 [ -w closed ] || runs 125 "Permission denied" --out closed=/run touch started
+OMPI_COMM_WORLD_SIZE=2 runs 125 "each of 2 tasks" --out out=/run touch started
 runs 127 "No such file" ./none
 runs 141 "" sh -c 'kill -PIPE $$'
 gives 125 "no unfinished export" run --rescue "$root"

@@ -69,6 +69,18 @@ END
 ends_as COMPLETED
 echo "ok: a node outside the job is named"
 
+# The script inherits the variables of the step that has submitted it.
+submit tasks -N 1 -n 2 --export=ALL,SLURM_STEP_NUM_TASKS=8 <<END
+set -ex
+run="capstan run --scratch $nvme --targets 1"
+srun \$run --out tasks=/run true 2>&1 | grep 'each of 2 tasks'
+\$run --out tasks=/run -- srun true
+srun sh -c "exec \$run --hosts localhost --out task\\\$SLURM_PROCID=/run capstan put data/aa /run/aa"
+END
+ends_as COMPLETED
+cmp data/aa task0/aa && cmp data/aa task1/aa || fail "the results of independent tasks"
+echo "ok: srun before capstan run"
+
 as_user capstan up --root "$home/shared" --hosts h1 --agent "sh -c 'exec sh'" --targets 1 ||
     fail "no shared cluster"
 submit guest -w h2,h3 <<END

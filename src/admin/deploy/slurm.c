@@ -7,6 +7,7 @@
 
 #include "base/own_cluster.h"
 #include "base/process.h"
+#include "base/textfile.h"
 
 #define ANSWER_MAX (16u << 20)
 #define NAME_BYTES 64
@@ -30,6 +31,19 @@ uint32_t slurm_attempt(void)
 pid_t slurm_script(void)
 {
     return (pid_t)own_cluster_job_number(getenv("SLURM_TASK_PID"));
+}
+
+bool slurm_is_from_submitter(const char *variable)
+{
+    struct process_status script;
+    char path[32], title[NAME_BYTES] = "";
+
+    if (!process_has_variable(slurm_script(), variable, NULL) ||
+        !process_status(slurm_script(), &script))
+        return false;
+    snprintf(path, sizeof(path), "/proc/%d/cmdline", (int)script.parent);
+    textfile_read(path, title, sizeof(title)); /* "slurmstepd: [7.batch]" */
+    return strstr(title, ".batch]") != NULL;
 }
 
 /* One task of an array has the array's number, which alone names all tasks. */

@@ -24,6 +24,9 @@ uint32_t slurm_attempt(void);
 /** The process of the batch script, or of salloc; 0 if it is not known. */
 pid_t slurm_script(void);
 
+/** True if a batch script runs, and has inherited this variable through sbatch. */
+bool slurm_is_from_submitter(const char *variable);
+
 /** The time until the job's limit.
  *  @return 0; 1: Slurm is ending the job, and starts no further step; -1. */
 int slurm_time_left(uint32_t *seconds_out);

@@ -26,7 +26,7 @@
     X(ASKED, "asked", NULL)                                                    \
     X(LAST, "last", NULL)                                                      \
     X(FOUND, "found", NULL) /* of the files that were in the repository */     \
-    X(FORCED, "forced", "the output never rested, so a save may be under way") \
+    X(FORCED, "forced", "the output did not rest, so a save may be under way") \
     X(BUSY, "busy", "the output changed while it was listed")                  \
     X(TORN, "torn", "files were not closed, and may be cut short")             \
     X(PARTIAL, "partial", "files that could not be exported are left out")

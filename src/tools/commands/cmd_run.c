@@ -5,6 +5,7 @@
 #include <sys/stat.h>
 
 #include "admin/deploy/hosts.h"
+#include "admin/deploy/slurm.h"
 #include "agents/job/run.h"
 #include "console/options.h"
 #include "tools/commands/commands.h"
@@ -187,6 +188,31 @@ static int choose_cluster(const struct tool_place *place)
     return find_nodes() == 0 ? OPTIONS_RUN : RUN_FAILED;
 }
 
+/* Refuse `srun capstan run --out`: the ranks would write one file in several clusters.
+ * With --pty, srun starts only one of its tasks. */
+static int check_launcher(void)
+{
+    static const char *const counts[] = {"OMPI_COMM_WORLD_SIZE", "PMI_SIZE",
+                                         "SLURM_STEP_NUM_TASKS"};
+
+    if (run_is_guest(&run) || run.hosts != NULL || !run_has_outputs(&run) ||
+        getenv("SLURM_PTY_PORT") != NULL)
+        return 0;
+    for (size_t i = 0; i < sizeof(counts) / sizeof(*counts); i++) {
+        const char *count = getenv(counts[i]);
+
+        if (count != NULL && atoi(count) > 1 &&
+            !slurm_is_from_submitter(counts[i]))
+            return tool_fail("run",
+                             "each of %d tasks would get a cluster of its own. "
+                             "Put the launcher last, as in `capstan run ... -- "
+                             "srun PROGRAM`; for independent tasks, give each "
+                             "its --hosts",
+                             atoi(count));
+    }
+    return 0;
+}
+
 static int take_for_up(struct option_each *each, const char *name,
                        const char *text)
 {
@@ -322,7 +348,7 @@ int cmd_run(const struct tool_command *command, int argc, char **argv)
         return TOOL_USAGE;
     if ((rc = choose_cluster(&place)) != OPTIONS_RUN)
         return rc;
-    if (check_imports() != 0)
+    if (check_launcher() != 0 || check_imports() != 0)
         return RUN_FAILED;
     run.options = (const char *const *)argv + 1;
     run.program.argv = (const char *const *)argv + first;
