@@ -559,6 +559,7 @@ static void ad_traffic(struct adio_file *file, struct adio_traffic *traffic_out)
         .features = ADIO_FEATURE_SHARED_POINTER | ADIO_FEATURE_FLUSH_ALL,      \
         .prepare = prepare_,                                                   \
         .open = open_,                                                         \
+        .end_writes = adc_rewrite_note_gap,                                    \
         .close = ad_close,                                                     \
         .delete = delete_,                                                     \
         .get_size = ad_get_size,                                               \

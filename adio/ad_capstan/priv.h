@@ -165,6 +165,7 @@ void adc_pointer_drop(struct adio_file *file);
 /** Mark a file that is about to be emptied. @return 0 or -ETIMEDOUT. */
 int adc_rewrite_begin(struct adio_file *file);
 void adc_rewrite_found_empty(struct adio_file *file);
+void adc_rewrite_note_gap(struct adio_file *file);
 void adc_rewrite_end(struct adio_file *file);
 
 /* --- many_files.c --- */

@@ -138,6 +138,8 @@ struct adio_driver {
     /** Open path (prefix already removed); sets file->driver_data. */
     int (*open)(struct adio_file *file, const char *path, unsigned flags,
                 const struct adio_create *create, struct adio_error *error);
+    /** May be NULL. This rank writes no more, and no rank has closed the file yet. */
+    void (*end_writes)(struct adio_file *file);
     int (*close)(struct adio_file *file, struct adio_error *error);
     /** Remove a path. No file is needed. */
     int (*delete)(const char *path, struct adio_error *error);

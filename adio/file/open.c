@@ -514,6 +514,8 @@ int adio_close(struct adio_file **file_p, struct adio_error *error)
     struct adio_error later = {0};
 
     *file_p = NULL;
+    if (file->driver->end_writes != NULL)
+        file->driver->end_writes(file);
     adio_sync(file, error);
     pointer_close(file);
     if (file->driver->close(file, &later) != 0 && error->code == 0)

@@ -47,8 +47,14 @@ void capstan_file_share(struct capstan_file *file,
  *  @return true if this opening has set one. */
 bool capstan_file_take_mark(struct capstan_file *file);
 
-/** True if a write by this opening has failed and was not repeated. The mark must then stay. */
+/** True if a write by this opening has failed and was not repeated. */
 bool capstan_file_has_gap(const struct capstan_file *file);
+
+/** Remove the mark of an open writer, unless the file was left unfinished. */
+void capstan_writing_finish(struct capstan_session *session, uint64_t ino);
+
+/** Leave a marked file unfinished, whichever of its writers has set the mark. */
+void capstan_writing_fail(struct capstan_session *session, uint64_t ino);
 
 /** Hand over what a sync must know of the file's changes: this opening forgets
  *  them. All words 0: there are none. */

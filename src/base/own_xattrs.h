@@ -18,7 +18,7 @@
 
 /* Marks a file that a program has emptied, or with CAPSTAN_ANNOUNCE made, and not
  * yet closed. It has no value, unless a mount has seen a signal end that program, or
- * the program has closed the file with a gap (base/write_gap.h). */
+ * any writer has closed the file with a gap (base/write_gap.h). */
 #define OWN_XATTR_WRITING OWN_XATTR "writing"
 #define OWN_XATTR_KILLED "killed"
 

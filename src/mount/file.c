@@ -402,6 +402,19 @@ static void note_end(fuse_req_t req, fuse_ino_t ino, struct open_file *file,
         is_killed ? strlen(OWN_XATTR_KILLED) : 0, CAPSTAN_XATTR_REPLACE);
 }
 
+/* A failed write leaves the file unfinished, also if another opening has marked it. */
+static void note_gap(fuse_req_t req, fuse_ino_t ino, struct open_file *file)
+{
+    if (file->gap == 0 && file->record->error == 0)
+        return;
+    if (file->record->is_announced) {
+        note_end(req, ino, file, true);
+    } else {
+        fs_enter_writer(req);
+        capstan_writing_fail(worker_self()->session, ino);
+    }
+}
+
 static void op_flush(fuse_req_t req, fuse_ino_t ino,
                      struct fuse_file_info *info)
 {
@@ -428,6 +441,7 @@ static void op_flush(fuse_req_t req, fuse_ino_t ino,
         behind_drain(fs_of(req)->behind, ino);
     rc = is_due ? file_sync(req, open_file) : behind_error(open_file);
     lost = pages_take_error(fs_of(req), open_file);
+    note_gap(req, ino, open_file);
     fs_locks_close(req, info, rc != 0 ? rc : lost);
 }
 
@@ -446,7 +460,7 @@ static void op_release(fuse_req_t req, fuse_ino_t ino,
         note_end(req, ino, opens_of(req, info), record->is_killed);
     if (record->is_announced && !record->is_killed) {
         fs_enter_writer(req);
-        capstan_xattr_remove(worker_self()->session, ino, OWN_XATTR_WRITING);
+        capstan_writing_finish(worker_self()->session, ino);
     }
     end_open(fs_of(req), opens_of(req, info));
     fs_reply(req, 0);

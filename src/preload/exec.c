@@ -223,11 +223,11 @@ PX_EXPORT int wordexp(const char *words, void *result, int flags)
  * Ends of programs, which tell whether a file is finished.
  */
 
-/* Shells end so. Other statuses come from signal handlers too, which must not wait. */
+/* Shells and forked workers end so. Statuses other than 0 come from signal handlers too,
+ * and finish no file. */
 PX_EXPORT void _exit(int status)
 {
-    if (status == 0)
-        px_close_marked();
+    px_close_files(status == 0 ? PX_CLOSE_MARKED : PX_CLOSE_FAILED);
     px_real()->_exit(status);
     unreachable();
 }

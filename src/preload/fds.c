@@ -24,7 +24,6 @@
 #include "base/array.h"
 #include "base/log.h"
 #include "base/mem.h"
-#include "base/own_xattrs.h"
 #include "base/text.h"
 #include "preload/real.h"
 #include "posix/read_queue.h"
@@ -150,11 +149,18 @@ static bool has_gap(const struct px_open *open)
     return open->file != NULL && capstan_file_has_gap(open->file);
 }
 
+/* A failed write leaves the file unfinished, also if another process has marked it. */
+static void note_gap(struct capstan_session *session, const struct px_open *open)
+{
+    if (has_gap(open))
+        capstan_writing_fail(session, open->ino);
+}
+
 static void end_mark(struct capstan_session *session, struct px_open *open,
                      bool is_finished)
 {
     if (is_finished && is_marked(open) && !is_cut_short(session, open))
-        capstan_xattr_remove(session, open->ino, OWN_XATTR_WRITING);
+        capstan_writing_finish(session, open->ino);
     open->marker = 0;
 }
 
@@ -171,6 +177,7 @@ static int close_file(struct px_open *open)
     if (rc != 0)
         return rc;
     is_whole = !has_gap(open);
+    note_gap(session, open);
     rc = capstan_file_close(&open->file);
     end_mark(session, open, rc == 0 && is_whole);
     px_leave();
@@ -467,29 +474,25 @@ void px_show_passes(struct capstan_session *session)
     }
 }
 
-static void close_all(bool is_only_marked)
+void px_close_files(enum px_closed which)
 {
     if (!table.has_had_any || px_is_inside() || px_is_borrowed())
         return;
+    if (which == PX_CLOSE_FAILED) { /* a signal may have interrupted the lock's holder */
+        if (pthread_mutex_trylock(&table.lock) != 0)
+            return;
+        pthread_mutex_unlock(&table.lock);
+    }
     for (int fd = 0; fd <= table.top; fd++) {
         struct px_open *open = px_get(fd);
 
         if (open == NULL)
             continue;
-        if (!is_only_marked || is_marked(open))
+        if (which == PX_CLOSE_ALL || has_gap(open) ||
+            (which == PX_CLOSE_MARKED && is_marked(open)))
             close_file(open);
         px_put(open);
     }
-}
-
-void px_close_files(void)
-{
-    close_all(false);
-}
-
-void px_close_marked(void)
-{
-    close_all(true);
 }
 
 /* A close would give up the hold on a removed file.
@@ -515,7 +518,8 @@ static int sync_changed(struct px_open *open, bool is_ending)
         rc = 0;
     if (rc != 0)
         log_error("no program is executed: %s", capstan_session_error(session));
-    else if (is_ending)
+    note_gap(session, open);
+    if (rc == 0 && is_ending)
         end_mark(session, open, !has_gap(open));
     px_leave();
     return rc;

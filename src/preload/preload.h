@@ -135,11 +135,14 @@ long px_needs_mount(const char *what, long rc);
 /** Tell a new session what we have been given. The session's lock is held. */
 void px_show_passes(struct capstan_session *session);
 
-/** Everything that the process wrote is made durable, as close(2) would. */
-void px_close_files(void);
+enum px_closed {
+    PX_CLOSE_FAILED, /* the files that lack the bytes of a failed write */
+    PX_CLOSE_MARKED, /* also those that the process has marked as being written */
+    PX_CLOSE_ALL
+};
 
-/** Close only the files that the process has marked as being written. */
-void px_close_marked(void);
+/** Close files at the end of the process, as close(2) would. */
+void px_close_files(enum px_closed which);
 
 /** Sync the open files that the process has changed. @return 0 or a code. */
 int px_sync_files(void);

@@ -414,7 +414,7 @@ int px_before_exec(void)
     if (is_inside || !px_is_on())
         return;
     px_stdio_flush();
-    px_close_files();
+    px_close_files(PX_CLOSE_ALL);
     if (state.session == NULL || state.pid != getpid())
         return;
     sync_names();

@@ -61,6 +61,43 @@ runs 0 "" --out cut=/run /usr/bin/python3 overwrite.py mnt/run/last.pt retries
 [ "$(cat cut/last.pt)" = header ] || fail "a second try does not count"
 echo "ok: a checkpoint that the full scratch has cut short"
 
+# The write fails for another process than the one that has emptied the file, and closes it last.
+cat >shared.py <<'END'
+import os, sys
+path, how = sys.argv[1:]
+def flood(write):
+    try:
+        for at in range(80):
+            write(os.urandom(1 << 20), at << 20)
+    except Exception as error:
+        return print(error, flush=True)
+    sys.exit("all has fitted")
+if how == "mpi":
+    from mpi4py import MPI
+    file = MPI.File.Open(MPI.COMM_WORLD, path, MPI.MODE_WRONLY)
+    file.Set_size(0)
+    if MPI.COMM_WORLD.rank == 1:
+        flood(lambda data, at: file.Write_at(at, data))
+    file.Close()
+else:
+    fd = os.open(path, os.O_WRONLY | os.O_TRUNC)
+    if os.fork() == 0:
+        own = fd if how == "inherited" else os.open(path, os.O_WRONLY)
+        flood(lambda data, at: os.pwrite(own, data, at))
+        os._exit(1)
+    os.wait()
+    os.pwrite(fd, b"parent", 0)
+    os.close(fd)
+END
+for writers in "/usr/bin/python3 shared.py mnt/run/last.pt opened" \
+    "/usr/bin/python3 shared.py capstan:/run/last.pt inherited" \
+    "$MPIRUN --oversubscribe -n 2 /usr/bin/python3 shared.py capstan:/run/last.pt mpi"; do
+    # shellcheck disable=SC2086
+    runs 75 "a write has failed" --out cut=/run -- $writers
+    [ "$(cat cut/last.pt)" = header ] || fail "$writers has replaced the good checkpoint"
+done
+echo "ok: the same for a file of several writers"
+
 # A target that is half full gives nameless files no period of grace.
 for host in h1 h2; do "$hosts" run $host sh -c "mount -o remount,size=120m $nvme; head -c 60M /dev/zero >$nvme/ballast"; done
 runs 0 "" --out rewritten=/run sh -ec 'for turn in 1 2 3; do

@@ -13,7 +13,6 @@
 #include "client/files/file.h"
 
 #include "base/mem.h"
-#include "base/own_xattrs.h"
 #include "client/io/coded_file.h"
 #include "client/files/lock.h"
 #include "client/files/names.h"
@@ -69,12 +68,12 @@ int capstan_file_close(struct capstan_file **file_p)
     first_write_close(file);
     if (rc == 0 && file->is_dirty && !(file->flags & CAPSTAN_OPEN_NOSYNC))
         rc = capstan_file_sync(file);
-    if (rc == 0 && file->is_announced && file->gap != 0)
-        capstan_xattr_set(session, file->inode.ino, OWN_XATTR_WRITING,
-                          OWN_XATTR_KILLED, strlen(OWN_XATTR_KILLED),
-                          CAPSTAN_XATTR_REPLACE);
+    /* With NOSYNC, another opening may have repeated the write. */
+    if (rc == 0 && file->gap != 0 &&
+        (file->is_announced || !(file->flags & CAPSTAN_OPEN_NOSYNC)))
+        capstan_writing_fail(session, file->inode.ino);
     else if (rc == 0 && file->is_announced)
-        capstan_xattr_remove(session, file->inode.ino, OWN_XATTR_WRITING);
+        capstan_writing_finish(session, file->inode.ino);
     if (rc == -ESTALE) /* removed while open: nothing to keep */
         rc = 0;
     blocks_close(file); /* those of transfers that have started meanwhile */

@@ -9,6 +9,7 @@
  */
 #pragma GCC visibility push(default)
 #include <capstan/mount.h>
+#include <capstan/unsynced.h>
 #pragma GCC visibility pop
 
 #include "client/files/names.h"
@@ -166,10 +167,25 @@ int capstan_xattr_remove(struct capstan_session *session, uint64_t ino,
                          const char *name)
 {
     struct cli_call call = {
-        .req.xattr_set = {.ino = ino, .is_removal = 1},
+        .req.xattr_set = {.ino = ino, .removal = PROTO_XATTR_REMOVE},
     };
 
     return set(session, name, &call);
+}
+
+void capstan_writing_finish(struct capstan_session *session, uint64_t ino)
+{
+    struct cli_call call = {
+        .req.xattr_set = {.ino = ino, .removal = PROTO_XATTR_REMOVE_EMPTY},
+    };
+
+    set(session, OWN_XATTR_WRITING, &call);
+}
+
+void capstan_writing_fail(struct capstan_session *session, uint64_t ino)
+{
+    capstan_xattr_set(session, ino, OWN_XATTR_WRITING, OWN_XATTR_KILLED,
+                      strlen(OWN_XATTR_KILLED), CAPSTAN_XATTR_REPLACE);
 }
 
 struct predecessor {

@@ -123,6 +123,17 @@ static void run_get(struct names_op *op, struct names *names)
     task->rep.xattr_get.value.len = (uint32_t)len;
 }
 
+static int check_empty(struct names *names, uint64_t ino,
+                       const struct names_xattr *xattr)
+{
+    char value[NAMES_XATTR_MAX];
+    size_t len;
+    int rc = names_xattr_get(names, ino, xattr->text, xattr->text_len, value,
+                             sizeof(value), &len);
+
+    return rc == 0 && len > 0 ? -ERANGE : rc;
+}
+
 static void run_set(struct names_op *op, struct names *names)
 {
     struct names_task *task = (struct names_task *)op;
@@ -139,7 +150,9 @@ static void run_set(struct names_op *op, struct names *names)
     if (names_task_is_decided(task, names))
         return;
     op->rc = judge(names, req->ino, &req->cred, &req->name, true);
-    if (op->rc == 0 && req->is_removal)
+    if (op->rc == 0 && req->removal == PROTO_XATTR_REMOVE_EMPTY)
+        op->rc = check_empty(names, req->ino, &xattr);
+    if (op->rc == 0 && req->removal != PROTO_XATTR_KEEP)
         op->rc = names_xattr_remove(names, req->ino, xattr.text,
                                     xattr.text_len, now);
     else if (op->rc == 0)
