@@ -70,12 +70,12 @@ ends_as COMPLETED
 echo "ok: a node outside the job is named"
 
 # The script inherits the variables of the step that has submitted it.
-submit tasks -N 1 -n 2 --export=ALL,SLURM_STEP_NUM_TASKS=8 <<END
+submit tasks -w h1 -n 2 --export=ALL,SLURM_STEP_NUM_TASKS=8 <<END
 set -ex
 run="capstan run --scratch $nvme --targets 1"
 srun \$run --out tasks=/run true 2>&1 | grep 'each of 2 tasks'
 \$run --out tasks=/run -- srun true
-srun sh -c "exec \$run --hosts localhost --out task\\\$SLURM_PROCID=/run capstan put data/aa /run/aa"
+srun sh -c "exec \$run --hosts h1 --out task\\\$SLURM_PROCID=/run capstan put data/aa /run/aa"
 END
 ends_as COMPLETED
 cmp data/aa task0/aa && cmp data/aa task1/aa || fail "the results of independent tasks"

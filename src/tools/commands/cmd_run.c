@@ -206,8 +206,8 @@ static int check_launcher(void)
             return tool_fail("run",
                              "each of %d tasks would get a cluster of its own. "
                              "Put the launcher last, as in `capstan run ... -- "
-                             "srun PROGRAM`; for independent tasks, give each "
-                             "its --hosts",
+                             "srun PROGRAM`. Independent tasks can each name "
+                             "their own node by --hosts",
                              atoi(count));
     }
     return 0;
