@@ -254,8 +254,9 @@ static void send_away(unsigned machine)
     sim_run(&sim, 8 * NS_PER_SEC);
 }
 
-/* Write all columns, and wait until their checksums record their sizes. Only then
- * can a server notice a loss (doc/recovery.md). */
+/* Write all columns, and wait until their checksums record their sizes. Without a
+ * ledger, only then can a server notice a loss (doc/recovery.md). An object that
+ * leaves the server's memory first is cleaned only after its next use. */
 static void rewrite(unsigned number)
 {
     if (files[number].is_sealed)
@@ -263,6 +264,10 @@ static void rewrite(unsigned number)
     write_range(number, 0, files[number].size);
     files[number].changes++;
     sim_run(&sim, 3 * NS_PER_SEC);
+    if (copies_fault == COPIES_NO_LEDGER) {
+        expect(holds("", number, &files[number]) == 1, "read", number);
+        sim_run(&sim, 3 * NS_PER_SEC);
+    }
 }
 
 static void with_copy_away(void)
