@@ -28,8 +28,8 @@ void adc_rewrite_found_empty(struct adio_file *file)
                 ? ADC_REWRITE_TAKEN_OVER
                 : ADC_REWRITE_NONE;
     if (len > 0)
-        capstan_xattr_set(opened->session, file->inode, OWN_XATTR_WRITING, "", 0,
-                          CAPSTAN_XATTR_REPLACE);
+        capstan_xattr_set(opened->session, file->inode, OWN_XATTR_WRITING, "",
+                          0, CAPSTAN_XATTR_REPLACE);
 }
 
 /* A file whose attributes cannot be set is emptied all the same. */

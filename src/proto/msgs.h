@@ -364,8 +364,8 @@
     U64(ino)                                                                   \
     BYTES(name, 255)                                                           \
     BYTES(value, PROTO_XATTR_MAX)                                              \
-    U8(flags)   /* CAPSTAN_XATTR_* */                                          \
-    U8(removal) /* enum proto_xattr_removal */                                 \
+    U8(flags) /* CAPSTAN_XATTR_*, or PROTO_XATTR_IF_EMPTY */                   \
+    U8(is_removal)                                                             \
     BYTES(cred, PROTO_CRED_MAX)
 /* Set an ACL of enum acl_kind; an empty one is removed. */
 #define PROTO_REQ_acl_set(U8, U16, U32, U64, INODE, BYTES)                     \

@@ -96,11 +96,8 @@ enum proto_sums {
  * place). */
 enum proto_resize { PROTO_RESIZE, PROTO_GROW, PROTO_ALLOCATE };
 
-enum proto_xattr_removal {
-    PROTO_XATTR_KEEP,
-    PROTO_XATTR_REMOVE,
-    PROTO_XATTR_REMOVE_EMPTY /* -ERANGE if it has a value */
-};
+/* A removal by XATTR_SET fails with -ERANGE if the attribute has a value. */
+enum { PROTO_XATTR_IF_EMPTY = 4 };
 
 /* What OBJ_WRITES does with its mark. */
 enum proto_write_mark { PROTO_WRITES_GET, PROTO_WRITES_SET, PROTO_WRITES_DROP };

@@ -257,8 +257,8 @@ static void fill_inode(struct fuzz *f, uint16_t opcode, union proto_req *req)
     case PROTO_OP_xattr_set:
         req->xattr_set.ino = any(f, 2) == 0 ? 1 : any_ino(f);
         req->xattr_set.name = any_name(f);
-        req->xattr_set.flags = (uint8_t)any(f, 4);
-        req->xattr_set.removal = (uint8_t)any(f, 3);
+        req->xattr_set.flags = (uint8_t)any(f, 8);
+        req->xattr_set.is_removal = (uint8_t)any(f, 2);
         fill_who(f, &req->xattr_set.cred, &may);
         break;
     case PROTO_OP_acl_set:

@@ -167,7 +167,7 @@ int capstan_xattr_remove(struct capstan_session *session, uint64_t ino,
                          const char *name)
 {
     struct cli_call call = {
-        .req.xattr_set = {.ino = ino, .removal = PROTO_XATTR_REMOVE},
+        .req.xattr_set = {.ino = ino, .is_removal = 1},
     };
 
     return set(session, name, &call);
@@ -176,7 +176,7 @@ int capstan_xattr_remove(struct capstan_session *session, uint64_t ino,
 void capstan_writing_finish(struct capstan_session *session, uint64_t ino)
 {
     struct cli_call call = {
-        .req.xattr_set = {.ino = ino, .removal = PROTO_XATTR_REMOVE_EMPTY},
+        .req.xattr_set = {.ino = ino, .flags = PROTO_XATTR_IF_EMPTY, .is_removal = 1},
     };
 
     set(session, OWN_XATTR_WRITING, &call);

@@ -150,9 +150,9 @@ static void run_set(struct names_op *op, struct names *names)
     if (names_task_is_decided(task, names))
         return;
     op->rc = judge(names, req->ino, &req->cred, &req->name, true);
-    if (op->rc == 0 && req->removal == PROTO_XATTR_REMOVE_EMPTY)
+    if (op->rc == 0 && req->is_removal && (req->flags & PROTO_XATTR_IF_EMPTY))
         op->rc = check_empty(names, req->ino, &xattr);
-    if (op->rc == 0 && req->removal != PROTO_XATTR_KEEP)
+    if (op->rc == 0 && req->is_removal)
         op->rc = names_xattr_remove(names, req->ino, xattr.text,
                                     xattr.text_len, now);
     else if (op->rc == 0)
