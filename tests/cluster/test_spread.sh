@@ -1,12 +1,13 @@
 # SPDX-License-Identifier: BSD-3-Clause
 # The requests for one directory go to all of eight servers with four targets each.
-# One target takes all names until the first split, so there must be many more than those.
+# One target takes all names until the first split, at 4,096, so the count begins after that.
 # shellcheck source=tests/cluster/lib.sh
 . "$top_srcdir/tests/cluster/lib.sh"
 
 command -v python3 >/dev/null || skip "no python3"
 TEST_UP_SECONDS=200 cluster_up --servers 8 --targets 4
 gives 0 '' mkdir /one
+seq -f /one/early%g 4500 | xargs "$capstan" mkdir || fail mkdir
 "$capstan" status --json >"$work/before" || fail status
 seq -f /one/%g 8000 | xargs "$capstan" mkdir || fail mkdir
 "$capstan" status --json >"$work/after" || fail status
