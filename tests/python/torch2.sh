@@ -34,7 +34,8 @@ has_traceback() {
 quiet() {
     what=$1
     shift
-    timeout -v -k 10 "${CAPSTAN_TEST_TIMEOUT:-500}" "$@" >"$work/out" 2>&1 </dev/null &&
+    timeout -v -k 10 "${CAPSTAN_TEST_TIMEOUT:-$((${TEST_SECONDS:-600} * 5 / 6))}" "$@" \
+        >"$work/out" 2>&1 </dev/null &&
         ! has_traceback "$work/out" ||
         { cat "$work/out"; fail "$what"; }
     echo "ok: $what"
