@@ -23,7 +23,7 @@ await() {
     deadline=$(($(date +%s) + 300))
     until "$@"; do
         kill -0 "$background" 2>/dev/null || fail "the loader has ended: $(cat "$work/loader")"
-        [ "$(date +%s)" -lt "$deadline" ] || fail "in vain: $*"
+        [ "$(date +%s)" -lt "$deadline" ] || fail "in vain: $*; the last status: $(cat "$work/status")"
         sleep 0.2
     done
 }
