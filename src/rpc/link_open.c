@@ -29,7 +29,8 @@
 #include <string.h>
 #include <utlist.h>
 
-#define QUICK_MOVES 14u /* between copies; they take about 7 s */
+#define QUICK_MOVES 14u  /* between copies; they take about 7 s */
+#define QUICK_ROUNDS 28u /* of copies that answer, but do not serve; as long */
 #define IS_TOO_OLD                                                             \
     "runs a Capstan older than " RELEASE_FLOOR_TEXT ": upgrade the servers "   \
     "to " RELEASE_FLOOR_TEXT " first, or stop them all and upgrade them"
@@ -263,17 +264,22 @@ static void turn_to_next(struct rpc_link *link)
 
 /*
  * Move the link to the next copy. Copies are tried in quick succession, with a
- * longer pause after each round.
+ * longer pause after each round. It grows once a takeover is overdue: the
+ * connections of all clients could starve the etcd that the copies wait for.
  */
 void link_move(struct rpc_link *link)
 {
+    uint64_t pause_ns = link->nmoves < QUICK_ROUNDS * COPIES_MAX
+                            ? RPC_HELLO_NS
+                            : RPC_HELLO_MAX_NS;
+
     turn_to_next(link);
     link_drop_peer(link);
     link->state = LINK_BACKOFF;
     link->hello_tries = 0;
     link->hello_first = link->hello_number + 1;
     link->retry_ns = rpc_later(
-        link->rpc, link->nmoves % COPIES_MAX != 0 ? RPC_BUSY_NS : RPC_HELLO_NS);
+        link->rpc, link->nmoves % COPIES_MAX != 0 ? RPC_BUSY_NS : pause_ns);
 }
 
 void link_turn(struct rpc_link *link, const struct cluster_target *copy)
