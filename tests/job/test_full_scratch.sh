@@ -65,25 +65,25 @@ echo "ok: a checkpoint that the full scratch has cut short"
 cat >shared.py <<'END'
 import os, sys
 path, how = sys.argv[1:]
-def flood(write):
+def flood(write, refusal):
     try:
         for at in range(80):
             write(os.urandom(1 << 20), at << 20)
-    except Exception as error:
-        return print(error, flush=True)
+    except refusal as error:
+        return print("refused:", error, flush=True)
     sys.exit("all has fitted")
 if how == "mpi":
     from mpi4py import MPI
     file = MPI.File.Open(MPI.COMM_WORLD, path, MPI.MODE_WRONLY)
     file.Set_size(0)
     if MPI.COMM_WORLD.rank == 1:
-        flood(lambda data, at: file.Write_at(at, data))
+        flood(lambda data, at: file.Write_at(at, data), MPI.Exception)
     file.Close()
 else:
     fd = os.open(path, os.O_WRONLY | os.O_TRUNC)
     if os.fork() == 0:
         own = fd if how == "inherited" else os.open(path, os.O_WRONLY)
-        flood(lambda data, at: os.pwrite(own, data, at))
+        flood(lambda data, at: os.pwrite(own, data, at), OSError)
         os._exit(1)
     os.wait()
     os.pwrite(fd, b"parent", 0)
@@ -94,6 +94,7 @@ for writers in "/usr/bin/python3 shared.py mnt/run/last.pt opened" \
     "$MPIRUN --oversubscribe -n 2 /usr/bin/python3 shared.py capstan:/run/last.pt mpi"; do
     # shellcheck disable=SC2086
     runs 75 "a write has failed" --out cut=/run -- $writers
+    grep -qi "refused: .*space" "$work/told" || fail "$writers has not met the full scratch"
     [ "$(cat cut/last.pt)" = header ] || fail "$writers has replaced the good checkpoint"
 done
 echo "ok: the same for a file of several writers"
