@@ -1,6 +1,6 @@
 #!/bin/sh
 # SPDX-License-Identifier: BSD-3-Clause
-# Do all sources compile without warnings by clang too? It checks syntax and types. ccache
+# Does configure take clang, and do all sources compile without its warnings? ccache
 # remembers only compilations into a regular file, so each gets one, which is thrown away.
 set -eu
 . "$top_srcdir/tests/lib/common.sh"
@@ -8,6 +8,9 @@ set -eu
 need clang-22
 objects=$(mktemp -d)
 compiler=$("$top_srcdir/src/build/find-cc" clang-22)
+(cd "$objects" && "$top_srcdir/configure" --quiet --disable-dependency-tracking CC=clang-22)
+grep -qxF "CC = $compiler" "$objects/Makefile" ||
+    fail "configure has changed the compiler: $(grep '^CC = ' "$objects/Makefile")"
 ! command -v ccache >/dev/null || compiler="ccache $compiler"
 export HOME="$CAPSTAN_TEST_HOME" CCACHE_BASEDIR="$top_srcdir"
 

@@ -76,10 +76,12 @@ AC_DEFUN([CAPSTAN_FABRIC],
    capstan_remedy=
    AM_CONDITIONAL([HAVE_FABRIC], [test $have_fabric = yes])])
 
-dnl CC gets the option for the C standard, so that it reaches all that CC compiles.
+dnl CC gets the option for the C standard, so that it reaches all that CC compiles. AC_PROG_CC must
+dnl add no other: Autoconf 2.71's test for C11 is no valid C23, so clang would get -std=gnu11.
 AC_DEFUN([CAPSTAN_FIND_CC],
   [AS_IF([test -z "$CC" && test "$cross_compiling" = yes], [CC=$host_alias-gcc])
-   CC=`"$srcdir/src/build/find-cc" "$CC"` || AC_MSG_ERROR([no suitable C compiler])])
+   CC=`"$srcdir/src/build/find-cc" "$CC"` || AC_MSG_ERROR([no suitable C compiler])
+   ac_cv_prog_cc_c11=])
 
 dnl CAPSTAN_GLIBC_IS(minor, if-so, if-not): the C library is glibc 2.minor or newer.
 AC_DEFUN([CAPSTAN_GLIBC_IS],
