@@ -420,7 +420,14 @@ static int serve_stats(struct fake_target *target, const union proto_req *req,
     return 0;
 }
 
+static int serve_ping(struct fake_target *, const union proto_req *,
+                      union proto_rep *)
+{
+    return 0;
+}
+
 static serve_fn *const handlers[FAKE_OPCODES] = {
+    [PROTO_OP_ping] = serve_ping,
     [PROTO_OP_lookup] = serve_lookup,
     [PROTO_OP_lookup_leased] = serve_lookup_leased,
     [PROTO_OP_getattr] = serve_getattr,
