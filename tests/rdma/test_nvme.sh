@@ -31,7 +31,7 @@ start() {
         mkfs.ext4 -q -b 4096 -E nodiscard "$(device_of $n)" &&
             mount -o noinit_itable "$(device_of $n)" $root/s$n || return 1
     done
-    capstan up --servers 2 --targets 1 --copies 2 --auth none --rdma on --wait $patience_s &&
+    capstan up --servers 2 --targets 1 --copies 2 --auth none --wait $patience_s &&
         soon tells 'redundancy.*full' status
 }
 
