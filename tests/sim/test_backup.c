@@ -418,6 +418,11 @@ static bool finds_planted_faults(void)
     return true;
 }
 
+static bool has_met_all(void)
+{
+    return hidden_writes > 0 && zeroed_runs > 0 && replaced_files > 0;
+}
+
 int main(int argc, char **argv)
 {
     const char *brief = getenv("CAPSTAN_TEST_SHORT");
@@ -430,11 +435,14 @@ int main(int argc, char **argv)
     for (uint64_t seed = first; seed < first + count; seed++)
         if (!passes(seed))
             return 1;
+    /* A dozen seeds may draw none of a rare incident. */
+    while (argc <= 2 && count < 100 && !has_met_all())
+        if (!passes(first + count++))
+            return 1;
     printf("seeds %" PRIu64 " to %" PRIu64
            ": %lu writes left the times as they were, %lu runs "
            "had zeros, %lu lost files were replaced\n",
            first, first + count - 1, hidden_writes, zeroed_runs,
            replaced_files);
-    return argc <= 2 && (hidden_writes == 0 || zeroed_runs == 0 ||
-                         replaced_files == 0 || !finds_planted_faults());
+    return argc <= 2 && (!has_met_all() || !finds_planted_faults());
 }
