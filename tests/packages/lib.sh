@@ -110,11 +110,14 @@ cross_sysroot() {
 # cross_configure TRIPLET OPTION...: configure $tree for that processor. Debian's cross
 # compilers are too old, and only give clang their linker and start files.
 cross_configure() {
+    local start_files
     deps_add clang-22
+    start_files=$(dirname "$("$1-gcc" -print-file-name=crtbeginS.o)")
     export PKG_CONFIG_SYSROOT_DIR=$sysroot
     export PKG_CONFIG_LIBDIR=$sysroot/usr/lib/$1/pkgconfig:$sysroot/usr/share/pkgconfig
     build_configure "$tree" -q --host="$1" --build="$(gcc -dumpmachine)" --without-mpi \
-        "CC=clang-22 --target=$1 --sysroot=$sysroot" "CFLAGS=${CFLAGS:--O2}" "${@:2}"
+        "CC=clang-22 --target=$1 --sysroot=$sysroot --gcc-install-dir=$start_files" \
+        "CFLAGS=${CFLAGS:--O2}" "${@:2}"
 }
 
 # readme_job [COMMAND...]: run it in a shell below that command, with the capstan on PATH.
