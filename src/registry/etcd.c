@@ -22,6 +22,11 @@
  * given up. Many timed-out logins would delay each other for ever. So a server
  * runs one login at a time for each member, and all waiting threads share its
  * token. After a timeout the next login gets more time, beyond its operation's.
+ *
+ * etcd also finishes the TLS handshakes that callers have given up. If it is
+ * short of processors, those who ask again at once keep it busy with nothing
+ * else. With `backs_off`, an operation that fails slowly therefore doubles the
+ * limits of the next ones, until a member answers promptly.
  */
 #include "base/thread.h"
 #include "registry/etcd_json.h"
@@ -44,6 +49,7 @@
 
 #define CONNECT_MS 500 /* while there is another member to ask */
 #define ATTEMPT_MIN_NS (300 * NS_PER_MS)
+#define BACKOFF_MAX 2u /* doublings of the limits */
 #define POLL_NS NS_PER_MS
 #define LOGINS 8u /* members whose logins do not wait for each other */
 #define LOGIN_MAX_NS (8 * NS_PER_SEC)
@@ -57,7 +63,8 @@ struct etcd {
 
     /* Used only by the thread. */
     struct http *http;
-    unsigned member; /* index of the member to try first */
+    unsigned member;  /* index of the member to try first */
+    unsigned backoff; /* doublings of the limits */
     char token[ETCD_TOKEN_MAX];
 
     pthread_mutex_t mutex; /* guards what follows */
@@ -130,6 +137,7 @@ static int ask(struct attempt *attempt, const char *path, char *body,
     uint64_t now_ns = clock_now(attempt->self->config.clock);
     uint64_t left_ms =
         attempt->due_ns > now_ns ? (attempt->due_ns - now_ns) / NS_PER_MS : 0;
+    uint64_t connect_ms = CONNECT_MS << attempt->self->backoff;
     const struct http_request request = {
         .place = attempt->place,
         .secret = attempt->self->config.secret,
@@ -137,7 +145,7 @@ static int ask(struct attempt *attempt, const char *path, char *body,
         .token = attempt->self->token,
         .body = body,
         .connect_ms =
-            attempt->is_last || left_ms < CONNECT_MS ? left_ms : CONNECT_MS,
+            attempt->is_last || left_ms < connect_ms ? left_ms : connect_ms,
         .limit_ms = left_ms};
     struct http_reply reply;
     int rc;
@@ -345,7 +353,9 @@ static bool may_go_on(const struct registry_op *op, int rc)
 static void carry_out(struct etcd *self, struct registry_op *op)
 {
     const struct registry_config *config = &self->config;
+    bool was_slow = false;
 
+    op->due_ns += (REGISTRY_TIMEOUT_NS << self->backoff) - REGISTRY_TIMEOUT_NS;
     for (unsigned left = config->places_count; left > 0; left--) {
         uint64_t now_ns = clock_now(config->clock);
         struct attempt attempt = {.self = self,
@@ -357,13 +367,19 @@ static void carry_out(struct etcd *self, struct registry_op *op)
         if (left > 1 && now_ns + 2 * ATTEMPT_MIN_NS < op->due_ns)
             attempt.due_ns = now_ns + (op->due_ns - now_ns) / 2;
         op->rc = ask_member(&attempt);
+        if (clock_now(config->clock) - now_ns >= CONNECT_MS * NS_PER_MS)
+            was_slow = true;
+        else if (op->rc == 0)
+            self->backoff = 0;
         if (op->rc == 0 || op->rc == -ESTALE || op->rc == -EACCES)
             return;
         self->member = (self->member + 1) % config->places_count;
         if (!may_go_on(op, op->rc) ||
             clock_now(config->clock) + ATTEMPT_MIN_NS / 10 > op->due_ns)
-            return;
+            break;
     }
+    if (was_slow && config->backs_off && self->backoff < BACKOFF_MAX)
+        self->backoff++;
 }
 
 /*

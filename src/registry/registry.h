@@ -89,6 +89,7 @@ struct registry_config {
     bool
         shares_logins; /* with the process's other registries that say so: they have
                            one password. Not for a process that forks */
+    bool backs_off; /* etcd: after timeouts, operations get up to 8 s */
     const struct clock *clock;
     uint64_t timeout_ns;     /* etcd: of an operation; 0: REGISTRY_TIMEOUT_NS */
     void (*wake)(void *ctx); /* registry_poll() has work; or NULL */

@@ -4,7 +4,9 @@
 
 #include "tests/registry/own_etcd.h"
 
+#include <arpa/inet.h>
 #include <errno.h>
+#include <pthread.h>
 #include <semaphore.h>
 
 #define PLAYERS 4
@@ -419,6 +421,56 @@ static void test_without_a_majority_operations_end(void)
     kill(etcd.pids[1], SIGCONT);
 }
 
+/* A member that works on one request at a time, also if its caller has gone. */
+static void *answer_late(void *ctx)
+{
+    static const char answer[] = "HTTP/1.0 200 OK\r\nContent-Length: 27\r\n\r\n"
+                                 "{\"header\":{\"revision\":\"1\"}}";
+    char request[4096];
+    int fd;
+
+    while ((fd = accept(*(int *)ctx, nullptr, nullptr)) >= 0) {
+        usleep(REGISTRY_TIMEOUT_NS / 1000 * 9 / 8);
+        send(fd, answer, sizeof(answer) - 1, MSG_NOSIGNAL);
+        while (recv(fd, request, sizeof(request), 0) > 0)
+            ;
+        close(fd);
+    }
+    return nullptr;
+}
+
+static void test_a_server_outwaits_a_member_that_is_always_late(void)
+{
+    struct sockaddr_in address = {.sin_family = AF_INET,
+                                  .sin_addr.s_addr = htonl(INADDR_LOOPBACK)};
+    struct sockaddr *name = (struct sockaddr *)&address;
+    int listener = socket(AF_INET, SOCK_STREAM | SOCK_CLOEXEC, 0);
+    struct player player = {};
+    char place[32];
+    const struct registry_config config = {.places = &(const char *){place},
+                                           .places_count = 1,
+                                           .backs_off = true,
+                                           .clock = clock_real(),
+                                           .wake = wake,
+                                           .wake_ctx = &player.is_woken};
+    pthread_t thread;
+
+    CU_ASSERT_FATAL(
+        bind(listener, name, sizeof(address)) == 0 &&
+        getsockname(listener, name, &(socklen_t){sizeof(address)}) == 0 &&
+        listen(listener, TRIES) == 0 &&
+        pthread_create(&thread, nullptr, answer_late, &listener) == 0);
+    snprintf(place, sizeof(place), "127.0.0.1:%u", ntohs(address.sin_port));
+    sem_init(&player.is_woken, 0, 0);
+    CU_ASSERT_EQUAL_FATAL(
+        registry_open(&registry_etcd, &config, &player.registry), 0);
+    CU_ASSERT_EQUAL(get(&player, "k"), 0);
+    close_player(&player);
+    shutdown(listener, SHUT_RDWR);
+    pthread_join(thread, nullptr);
+    close(listener);
+}
+
 static void test_places_are_named_when_nobody_is_there(void)
 {
     struct player player;
@@ -444,6 +496,7 @@ int main(void)
         UNIT_TEST(test_threads_that_share_a_login_all_get_in),
         UNIT_TEST(test_a_lost_member_is_left_out),
         UNIT_TEST(test_without_a_majority_operations_end),
+        UNIT_TEST(test_a_server_outwaits_a_member_that_is_always_late),
         UNIT_TEST(test_places_are_named_when_nobody_is_there),
     };
     int status;

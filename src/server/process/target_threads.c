@@ -94,6 +94,7 @@ struct registry_config host_registry(const struct host *host,
         .password = has_secret ? host->password : NULL,
         .secret = cluster->auth.secret,
         .shares_logins = true,
+        .backs_off = true,
     };
 }
 
