@@ -141,6 +141,8 @@ struct rpc_link {
     bool has_untried_card;
     unsigned nsilent;   /* connections that fell silent since the last answer */
     uint64_t silent_ns; /* when the first of them did */
+    bool was_referred;  /* since then, a copy has said that another serves */
+    bool may_plead;     /* and a further connection has fallen silent */
     unsigned hello_tries;  /* without an answer, over this connection */
     unsigned nfull;        /* answers that the server has no room, in a row */
     uint64_t begun_ns;     /* to connect, after it was idle */

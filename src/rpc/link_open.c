@@ -273,6 +273,7 @@ void link_move(struct rpc_link *link)
                             ? RPC_HELLO_NS
                             : RPC_HELLO_MAX_NS;
 
+    link->was_referred = true;
     turn_to_next(link);
     link_drop_peer(link);
     link->state = LINK_BACKOFF;

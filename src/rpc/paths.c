@@ -9,7 +9,8 @@
  *
  * A client whose connections to a target keep falling silent also adds a plea to
  * its JOINs. A secondary passes that on to the primary, which may hand over
- * (server/copies/election/give_way.h).
+ * (server/copies/election/give_way.h). A copy must have answered between two of
+ * the silences, or the client's own cable may have caused them.
  */
 #include "rpc/internal.h"
 
@@ -55,8 +56,11 @@ void path_note_silence(struct rpc_link *link)
 {
     uint64_t now = clock_now(link->rpc->config.clock);
 
-    if (link->nsilent++ == 0)
+    if (link->nsilent++ == 0) {
         link->silent_ns = now;
+        link->was_referred = false;
+    }
+    link->may_plead = link->was_referred;
     /* A first HELLO may only have met a server that is starting. */
     if ((link->has_joined || link->unreached != 0) &&
         link->unreached != -ECONNREFUSED && link->peer != NET_PEER_NONE &&
@@ -166,7 +170,7 @@ int path_request(const struct rpc_call *call, union proto_req *room,
 bool path_needs_plea(const struct rpc_link *link)
 {
     return link->rpc->config.serve == NULL && link->first != NULL &&
-           link->nsilent >= 2 &&
+           link->nsilent > 0 && link->may_plead &&
            clock_now(link->rpc->config.clock) >= link->silent_ns + RPC_PLEA_NS;
 }
 

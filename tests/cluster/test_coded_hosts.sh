@@ -15,6 +15,10 @@ root=$HOSTS_STATE/disk/root
 shards=10 record=20000 records=400 batch=100
 echo "seed $seed"
 
+show_logs() {
+    tail -n 20 "$HOSTS_STATE"/h*.disk/root/s*.log
+}
+
 cap() {
     on h11 0 "" "$capstan" "$@" --root "$root"
 }

@@ -529,6 +529,17 @@ static void last_copy(void)
     CU_ASSERT_EQUAL(world.nterms, 0);
 }
 
+/* The clients reach nobody for a while, which says nothing against a primary. */
+static void cut_clients(void)
+{
+    for (unsigned host = 0; host < sim.config.ntargets; host++)
+        sim.is_cut[SIM_TARGETS_MAX][host] = sim.is_cut[host][SIM_TARGETS_MAX] =
+            true;
+    sim_part(&sim, 3 * NS_PER_SEC + draw(12 * NS_PER_SEC));
+    work(30);
+    CU_ASSERT_EQUAL(world.nterms + world.ndrops, 0);
+}
+
 /* Whichever copy serves has the slow disk. */
 static void wandering_slowness(void)
 {
@@ -562,6 +573,11 @@ static void test_a_hang_of_all_disks_drops_no_copy(void)
 static void test_the_last_copy_stays(void)
 {
     run(last_copy);
+}
+
+static void test_a_returning_client_moves_no_primary(void)
+{
+    run(cut_clients);
 }
 
 static void test_roles_come_to_rest(void)
@@ -608,6 +624,7 @@ int main(int argc, char **argv)
         UNIT_TEST(test_unlike_disks_drop_no_copy),
         UNIT_TEST(test_a_hang_of_all_disks_drops_no_copy),
         UNIT_TEST(test_the_last_copy_stays),
+        UNIT_TEST(test_a_returning_client_moves_no_primary),
         UNIT_TEST(test_roles_come_to_rest),
         UNIT_TEST(test_planted_faults_are_found),
     };
