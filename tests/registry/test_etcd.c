@@ -458,8 +458,9 @@ static void test_a_server_outwaits_a_member_that_is_always_late(void)
     CU_ASSERT_FATAL(
         bind(listener, name, sizeof(address)) == 0 &&
         getsockname(listener, name, &(socklen_t){sizeof(address)}) == 0 &&
-        listen(listener, TRIES) == 0 &&
-        pthread_create(&thread, nullptr, answer_late, &listener) == 0);
+        listen(listener, TRIES) == 0);
+    CU_ASSERT_EQUAL_FATAL(
+        pthread_create(&thread, nullptr, answer_late, &listener), 0);
     snprintf(place, sizeof(place), "127.0.0.1:%u", ntohs(address.sin_port));
     sem_init(&player.is_woken, 0, 0);
     CU_ASSERT_EQUAL_FATAL(
