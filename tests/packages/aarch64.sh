@@ -25,9 +25,9 @@ prepare() {
 
 # With QEMU_LD_PREFIX, a test's "/" would be the sysroot.
 unit_test() {
-    local libraries=$sysroot/lib/aarch64-linux-gnu
-    env -u QEMU_LD_PREFIX qemu-aarch64 "$libraries/ld-linux-aarch64.so.1" --library-path \
-        "$libraries:$sysroot/usr/lib/aarch64-linux-gnu" "$tree/$1" >said 2>&1 ||
+    local first=$sysroot/lib/aarch64-linux-gnu rest=$sysroot/usr/lib/aarch64-linux-gnu
+    env -u QEMU_LD_PREFIX GCONV_PATH="$rest/gconv" qemu-aarch64 "$first/ld-linux-aarch64.so.1" \
+        --library-path "$first:$rest" "$tree/$1" >said 2>&1 ||
         fail "$1: $(cat said)"
     echo "ok: $1"
 }
