@@ -46,9 +46,16 @@ static long missing(void)
     return -1;
 }
 
+/* Before glibc 2.36, RTLD_NEXT finds a function's oldest version, such as the
+ * realpath(3) that refuses NULL. The object's own table names the default one. */
 static void *ask_loader(const char *name)
 {
-    return dlsym(RTLD_NEXT, name);
+    void *found = dlsym(RTLD_NEXT, name);
+    void *usual = px_is_glibc() ? linker_peek_next(name) : nullptr;
+
+    if (found == nullptr || usual == nullptr || usual == found)
+        return found;
+    return linker_object_of(usual) == linker_object_of(found) ? usual : found;
 }
 
 static void fill(void *(*find)(const char *name))

@@ -1,13 +1,22 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 /*
  * Calls the functions that glibc before 2.33 has under other names, as __xstat()
- * and __xmknod(), in a new directory.
+ * and __xmknod(), in a new directory; and those that it has in two versions.
  */
+#define _GNU_SOURCE
 #include <assert.h>
 #include <fcntl.h>
+#include <ftw.h>
 #include <stdlib.h>
 #include <sys/stat.h>
 #include <unistd.h>
+
+/* The old nftw(3) takes this for the end of the walk, and returns it. */
+static int skip(const char *path, const struct stat *attr, int kind,
+                struct FTW *place)
+{
+    return FTW_SKIP_SUBTREE;
+}
 
 int main(int argc, char **argv)
 {
@@ -26,5 +35,6 @@ int main(int argc, char **argv)
     assert(fstatat(AT_FDCWD, "fifo", &attr, 0) == 0 && S_ISFIFO(attr.st_mode));
     assert(stat("none", &attr) == -1);
     assert(realpath("link", NULL) != NULL);
+    assert(nftw(".", skip, 4, FTW_ACTIONRETVAL) == 0);
     return 0;
 }
