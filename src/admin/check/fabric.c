@@ -24,8 +24,6 @@
 
 #include "config.h"
 
-#define LOCAL_AGENT "sh -c 'exec sh'" /* takes the host's name for its own */
-
 struct fabric_check {
     const struct fabric_options *options;
     struct cluster *cluster; /* NULL: none is needed */
@@ -85,7 +83,7 @@ static int find_all(struct fabric_check *run)
 static int find_hosts(struct fabric_check *run)
 {
     const struct fabric_options *options = run->options;
-    const char *agent = options->hosts != NULL ? options->agent : LOCAL_AGENT;
+    const char *agent = options->hosts != NULL ? options->agent : AGENTS_HERE;
     int rc =
         wants_all(options)
             ? find_all(run)

@@ -31,7 +31,7 @@
     "env -C / PATH=\"$PATH\" srun --export=ALL --gres=none --overlap --mem=0 " \
     "--cpu-bind=none --mpi=none --job-name=" SLURM_STEP_NAME
 #define AGENTS_SRUN AGENTS_STEP " --nodes=1 --ntasks=1 --nodelist"
-#define AGENTS_HERE "sh -c 'exec sh'" /* whatever the host */
+#define AGENTS_HERE "/bin/sh -c 'exec /bin/sh'" /* whatever the host */
 
 #define AGENTS_VERDICT "capstan part: "
 /* Begins a line that is only a sign of life; the bytes done may follow. */

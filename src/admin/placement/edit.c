@@ -43,8 +43,8 @@ struct edit {
 static int run_editor(const char *path)
 {
     const char *script = "eval \"${VISUAL:-${EDITOR:-vi}}\" '\"$0\"'";
-    const struct process editor = {.argv =
-                                       PROCESS_WORDS("sh", "-c", script, path)};
+    const struct process editor = {
+        .argv = PROCESS_WORDS("/bin/sh", "-c", script, path)};
 
     if (process_run(&editor) == 0)
         return 0;
