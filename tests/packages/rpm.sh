@@ -8,7 +8,7 @@
 # Print the names of a list of files without what distributions do differently.
 common_names() {
     sed -E 's|^\.||; s|^/lib/|/usr/lib/|; s,/lib(64|/[^/]*-linux-gnu)/,/LIB/,; s|\.gz$||' |
-        grep -vE '/(copyright|changelog|COPYING)$|/\.build-id/' | sort
+        grep -vE '/(copyright|changelog|COPYING)$|/(\.build-id|lintian)/' | sort
 }
 
 compare_files() {
