@@ -35,6 +35,6 @@ int main(int argc, char **argv)
     assert(fstatat(AT_FDCWD, "fifo", &attr, 0) == 0 && S_ISFIFO(attr.st_mode));
     assert(stat("none", &attr) == -1);
     assert(realpath("link", NULL) != NULL);
-    assert(nftw(".", skip, 4, FTW_ACTIONRETVAL) == 0);
+    assert(nftw("/dev", skip, 4, FTW_ACTIONRETVAL) == 0);
     return 0;
 }
