@@ -104,6 +104,7 @@ def check_repeated(what: str, tree: str, job: Callable[[], object]) -> None:
     assert requests - reads <= 30, what
     with pages_locked(tree) as is_locked:
         if is_locked:
+            wait_for_grants()
             requests, _ = count_repeated(f"{what}, with locked pages", job)
             assert requests <= 30, what
         else:
