@@ -148,10 +148,15 @@ static uint64_t draw(uint64_t below)
     return rng_below(&rng, below);
 }
 
-static void rest(uint64_t most_ms)
+static void check_patience(void)
 {
     if (sim.clock.now_ns > PATIENCE_NS)
         fail(1, "no end");
+}
+
+static void rest(uint64_t most_ms)
+{
+    check_patience();
     sim_run(&sim, 1 + draw(1 + draw(most_ms * NS_PER_MS)));
 }
 
@@ -206,6 +211,7 @@ static void mover(struct capstan_session *session)
     enum capstan_piece_fate fate;
 
     while (!may_movers_end) {
+        check_patience();
         taker.has_room = is_faulty ? draw(4) > 0 : room_bytes > 0;
         if (capstan_piece_take(session, &taker, &piece) != 0)
             continue;
@@ -222,6 +228,8 @@ static void mover(struct capstan_session *session)
     free(source.memory);
 }
 
+static void (*after_join)(void); /* called once, if set */
+
 static void fetcher(struct capstan_session *session)
 {
     const struct capstan_claim claim = {"sim", 500, UINT64_MAX};
@@ -237,6 +245,10 @@ static void fetcher(struct capstan_session *session)
         if (rc != 0)
             continue;
         nshared += is_shared;
+        if (is_shared && after_join != nullptr) {
+            after_join();
+            after_join = nullptr;
+        }
         for (size_t at = 0, len; rc == 0 && at < info.size; at += len) {
             len = least(info.size - at, (1 + draw(20)) * 4096);
             rest(2);
@@ -753,8 +765,42 @@ static void check_race(struct race which)
     end();
 }
 
+/* The home forgets its queue, and hears of the file before the mover renews its lease. */
+static void restart_home(void)
+{
+    struct capstan_session *session = sim.clients[READER];
+
+    sim_kill(&sim, cli_home(session, files[1].ino) - 1);
+    sim_run(&sim, 5 * NS_PER_SEC);
+    expect(session, capstan_want(session, files[1].ino, 0), 0, "want");
+}
+
+/* The mover of a small file's shared fetch needs pieces, so it must get them. */
+static void check_restart(void)
+{
+    struct capstan_session *session;
+    struct capstan_file *open;
+
+    printf("race: the home restarts during a shared fetch\n");
+    room_bytes = UINT64_MAX;
+    start((struct sim_config){.seed = 1});
+    session = sim.clients[OWNER];
+    open = open_file(session, &files[1]);
+    read_extent(open, &files[1], 0, 1);
+    sim_run(&sim, NS_PER_SEC);
+    after_join = restart_home;
+    expect(session, capstan_want(session, files[1].ino, CAPSTAN_WANT_WAIT), 0,
+           "fetch");
+    if (after_join != nullptr)
+        fail(1, "the fetch was not shared");
+    read_extent(open, &files[1], 0, LEN_MAX);
+    capstan_file_close(&open);
+    end();
+}
+
 static void check_races(void)
 {
+    check_restart();
     check_race((struct race){"a piece is kept", LEN_MAX, 6000, 512, false});
     check_race((struct race){"the file is thawed", 5000, 136, 512, true});
 }

@@ -81,6 +81,15 @@ static int get_file(struct names_task *task, struct names *names, uint64_t ino)
     return -EIO;
 }
 
+/* Lease a file to the mover that has its turn. A reader may have made the entry. */
+static void lease(struct fetch_queue *queue, struct fetch *fetch,
+                  const struct file *file)
+{
+    fetch_queue_renew(queue, fetch, file->inode.turn);
+    if (fetch != NULL)
+        fetch->is_joined = origin_has_parts(&file->origin, file->inode.turn);
+}
+
 /*
  * WANT
  */
@@ -228,10 +237,7 @@ static void claim_done(struct names_op *op)
     if (op->rc == 0) {
         rep->inode = file_of(task)->inode;
         rep->is_awaited = fetch != NULL && fetch_is_awaited(queue, fetch);
-        fetch_queue_renew(queue, fetch, rep->inode.turn);
-        if (fetch != NULL)
-            fetch->is_joined =
-                origin_has_parts(&file_of(task)->origin, rep->inode.turn);
+        lease(queue, fetch, file_of(task));
     } else if (op->rc == -ESTALE) {
         fetch_queue_remove(queue, fetch);
         op->rc = -EAGAIN;
@@ -344,12 +350,10 @@ static void take_step(struct names_task *task, struct fetch *fetch)
         return;
     }
     if (fetch == NULL &&
-        (fetch = fetch_queue_add(queue, &file->inode, &file->origin, false))) {
+        (fetch = fetch_queue_add(queue, &file->inode, &file->origin, false)))
         fetch->is_whole_wanted = true;
-        fetch->is_joined = origin_has_parts(&file->origin, req->turn);
-    }
     if (req->what == PROTO_FETCH_RENEW) {
-        fetch_queue_renew(queue, fetch, req->turn);
+        lease(queue, fetch, file);
     } else if (req->what == PROTO_FETCH_FAIL) {
         snprintf(text, sizeof(text), "%.*s", (int)req->text.len,
                  (const char *)req->text.data);
