@@ -1,7 +1,6 @@
 /* SPDX-License-Identifier: BSD-3-Clause */
 #include "registry/etcd_admin.h"
 
-#include "base/clock.h"
 #include "registry/http.h"
 #include "registry/registry.h"
 
@@ -15,7 +14,7 @@
 struct visit {
     struct http *http;
     struct etcd_member member;
-    uint64_t due_ns;
+    uint64_t limit_ms; /* of each request */
     char token[ETCD_TOKEN_MAX];
     char *text;
 };
@@ -23,11 +22,10 @@ struct visit {
 static int visit_init(struct visit *visit, struct etcd_member member,
                       uint64_t limit_ms, char *text)
 {
-    *visit =
-        (struct visit){.http = http_create(-1),
-                       .member = member,
-                       .due_ns = clock_now(clock_real()) + limit_ms * NS_PER_MS,
-                       .text = text};
+    *visit = (struct visit){.http = http_create(-1),
+                            .member = member,
+                            .limit_ms = limit_ms,
+                            .text = text};
     if (visit->http != NULL)
         return 0;
     snprintf(text, ETCD_TEXT_MAX, "no memory");
@@ -38,16 +36,13 @@ static int visit_init(struct visit *visit, struct etcd_member member,
 static int ask_text(const struct visit *visit, const char *path,
                     const char *body, struct http_reply *reply)
 {
-    uint64_t now_ns = clock_now(clock_real());
-    uint64_t left_ms =
-        visit->due_ns > now_ns ? (visit->due_ns - now_ns) / NS_PER_MS : 0;
     const struct http_request request = {.place = visit->member.place,
                                          .secret = visit->member.secret,
                                          .path = path,
                                          .token = visit->token,
                                          .body = body,
-                                         .connect_ms = left_ms + 1,
-                                         .limit_ms = left_ms + 1};
+                                         .connect_ms = visit->limit_ms,
+                                         .limit_ms = visit->limit_ms};
     int rc = http_post(visit->http, &request, reply);
 
     if (rc != 0)

@@ -8,7 +8,8 @@
  * an etcd share a secret, too.
  *
  * Units    milliseconds.
- * Threads  any; each call blocks for limit_ms at most.
+ * Threads  any. A call makes up to ten requests, each of which may wait for
+ *          etcd's disk, and gives up if one takes limit_ms.
  * Failure  a code and a text of ETCD_TEXT_MAX bytes, without the place.
  */
 #ifndef CAPSTAN_REGISTRY_ETCD_ADMIN_H
